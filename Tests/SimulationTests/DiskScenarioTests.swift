@@ -40,7 +40,7 @@ extension ScenarioTests {
     }
 
     /// Of five nodes, the leader and two followers have stalled engines. Leadership moves to one of the other two.
-    @Test(arguments: 1...10 as ClosedRange<UInt64>)
+    @Test(arguments: Seeds.list(Seeds.isExhaustive ? 10 : 2))
     func leaderWithAStalledEngineTransfersToAHealthyVoter(seed: UInt64) throws {
         let simulation = cluster(5, seed: seed) { $0.nodeOptions.maxDirectOperations = 0 }
         let old = try #require(simulation.startCluster())
@@ -84,9 +84,9 @@ extension ScenarioTests {
         let isFull = simulation.run(within: Self.electionTime) { simulation.core(of: old)?.isLogFull == true }
         try #require(isFull)
         let start = simulation.now
-        let refused = simulation.awaitOutcome(of: simulation.put("k", at: old))
-        guard case .notApplied(.diskFull)? = refused else {
-            Issue.record("seed \(seed): a write at a full leader ended as \(String(describing: refused))")
+        let rejected = simulation.awaitOutcome(of: simulation.put("k", at: old))
+        guard case .notApplied(.diskFull)? = rejected else {
+            Issue.record("seed \(seed): a write at a full leader ended as \(String(describing: rejected))")
             return
         }
         let new = try #require(simulation.awaitLeader(otherThan: [old], within: 2 * Self.electionTime))
@@ -104,7 +104,8 @@ extension ScenarioTests {
     @Test(arguments: 1...5 as ClosedRange<UInt64>) func fullFollower(seed: UInt64) throws {
         let simulation = diskCluster(seed)
         let old = try #require(simulation.startCluster())
-        let (full, other) = (others(simulation, than: old)[0], others(simulation, than: old)[1])
+        let full = others(simulation, than: old)[0]
+        let other = others(simulation, than: old)[1]
         simulation.run(for: Self.electionTime / 4)
         simulation.fillDisk(of: full)
         for index in 0..<60 where simulation.core(of: full)?.isLogFull == false {

@@ -69,7 +69,7 @@ import VikWire
         #expect(LinearizabilityChecker.check(History(late)) != .linearizable)
     }
 
-    @Test func aRefusedWriteIsNeverSeen() {
+    @Test func aRejectedWriteIsNeverSeen() {
         #expect(isLinearizable(put("a", 1, 2, .notApplied), get(nil, 3, 4)))
         #expect(!isLinearizable(put("a", 1, 2, .notApplied), get("a", 3, 4)))
         #expect(!isLinearizable(get("never written", 3, 4)))

@@ -11,7 +11,9 @@ extension ScenarioTests {
         let simulation = cluster(3, seed: seed) { $0.spareCount = 1 }
         let leader = try #require(simulation.startCluster())
         let peers = others(simulation, than: leader).filter { simulation.nodes[$0].isPresent }
-        let (away, leaving, added) = (peers[0], peers[1], 3)
+        let away = peers[0]
+        let leaving = peers[1]
+        let added = 3
         #expect(isWritten(simulation.awaitOutcome(of: simulation.put("k", at: leader))))
         simulation.run(for: Self.electionTime)
         simulation.crash(simulation.nodes[away], restartAfter: nil)
@@ -65,7 +67,8 @@ extension ScenarioTests {
         let simulation = cluster(3, seed: seed)
         let leader = try #require(simulation.startCluster())
         let peers = others(simulation, than: leader)
-        let (away, moving) = (simulation.nodes[peers[0]], simulation.nodes[peers[1]])
+        let away = simulation.nodes[peers[0]]
+        let moving = simulation.nodes[peers[1]]
         #expect(isWritten(simulation.awaitOutcome(of: simulation.put("k", at: leader))))
         simulation.run(for: Self.electionTime)
         simulation.crash(away, restartAfter: nil)

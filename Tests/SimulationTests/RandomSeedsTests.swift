@@ -6,15 +6,24 @@ import VikTestSupport
 
 /// Runs an independent simulation for each of many seeds. `VIK_SEED=n` replays one with its trace, and
 /// `VIK_HISTORY=path` then saves its client history; `VIK_SIM_SEEDS=n` runs n seeds, and a fifth as many
-/// whose clients speak HTTP, and an eighth as many that check availability.
+/// whose clients speak HTTP, and an eighth as many that check availability. `make simulation-check` runs 400.
 @Suite(.serialized) struct RandomSeedsTests {
+    private static let sampleSize: UInt64 = 12
+    /// With fewer seeds, some of the rare events that the simulator counts may never occur.
+    private static let seedsForFullCoverage: UInt64 = 200
+
+    private static let repeatedSeeds: [UInt64] =
+        Seeds.isExhaustive
+        ? [3, 8, 21, 2 | Simulation.httpSeeds, 7 | Simulation.httpSeeds, 1 | Simulation.availabilitySeeds]
+        : [3, 2 | Simulation.httpSeeds]
+
     private static func number(_ variable: String) -> UInt64? {
         getenv(variable).flatMap { UInt64(String(cString: $0)) }
     }
 
     private func report(_ seed: UInt64, _ violation: String) {
         Issue.record(
-            "seed \(seed): \(violation)\nreplay: VIK_SEED=\(seed) swift test -c release --disable-testable-imports --filter RandomSeedsTests"
+            "seed \(seed): \(violation)\nreplay: make soak SEED=\(seed)"
         )
     }
 
@@ -32,7 +41,7 @@ import VikTestSupport
             }
             return
         }
-        let count = Self.number("VIK_SIM_SEEDS") ?? 400
+        let count = Self.number("VIK_SIM_SEEDS") ?? Self.sampleSize
         var coverage = Coverage()
         let http = (1...max(1, count / 5)).map { $0 | Simulation.httpSeeds }
         let availability = (1...max(1, count / 8)).map { $0 | Simulation.availabilitySeeds }
@@ -48,12 +57,21 @@ import VikTestSupport
             if let violation = result.violation { report(result.seed, violation) }
         }
         print("\(count) seeds covered:\n\(coverage.report)")
-        if count >= 200 {
+        if count >= Self.seedsForFullCoverage {
             #expect(coverage.missing.isEmpty, "never happened: \(coverage.missing.map(\.rawValue))")
         }
     }
 
-    @Test(arguments: [3, 8, 21, 2 | Simulation.httpSeeds, 7 | Simulation.httpSeeds, 1 | Simulation.availabilitySeeds])
+    /// Few seeds make expiry fall behind. If a change to the simulator ends that for this one, choose another whose
+    /// `HTTPProfile` limits the records per entry.
+    @Test(.ownThreads) func promisesHoldWhileExpiryIsBehind() {
+        let seed = 5 | Simulation.httpSeeds
+        let simulation = Simulation.run(seed: seed)
+        if let violation = simulation.violation { report(seed, violation) }
+        #expect(simulation.coverage[.throttledWrites] > 0, "the seed has no backlog of expiry")
+    }
+
+    @Test(arguments: repeatedSeeds)
     func aSeedIsOneRun(seed: UInt64) {
         let first = Simulation.run(seed: seed)
         let second = Simulation.run(seed: seed)

@@ -64,8 +64,8 @@ import VikWire
         let new = try #require(simulation.awaitLeader(otherThan: [old, friend]))
         let kept = simulation.awaitOutcome(of: simulation.put("k0", at: new))
         #expect(isWritten(kept))
-        for token in lost {
-            let outcome = simulation.awaitOutcome(of: token)
+        for requestID in lost {
+            let outcome = simulation.awaitOutcome(of: requestID)
             guard case .unknown? = outcome else {
                 Issue.record("seed \(seed): a write at a leader in a minority ended as \(String(describing: outcome))")
                 continue
@@ -168,8 +168,8 @@ import VikWire
         }
         simulation.deliverCommitted(from: new, to: old)
         simulation.resume(simulation.nodes[old])
-        for token in lost {
-            let outcome = simulation.awaitOutcome(of: token)
+        for requestID in lost {
+            let outcome = simulation.awaitOutcome(of: requestID)
             guard case .unknown? = outcome else {
                 Issue.record("seed \(seed): a proposal that was replaced ended as \(String(describing: outcome))")
                 continue

@@ -40,7 +40,7 @@ extension ScenarioTests {
             #expect(isRecorded(node.position, at: leader, simulation) == !isZombie, "round \(round)")
             write(3, at: leader, simulation)
         }
-        #expect(simulation.core(of: leader)?.term == term && simulation.coverage[.storesRefused] > 0)
+        #expect(simulation.core(of: leader)?.term == term && simulation.coverage[.storesRejected] > 0)
         finish(simulation, seed: seed)
     }
 

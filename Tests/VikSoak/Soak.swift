@@ -45,7 +45,8 @@ import VikTestSupport
         DispatchQueue.concurrentPerform(iterations: threads) { _ in
             while ContinuousClock.now < start + .seconds(minutes * 60), let seed = progress.withLock({ next(&$0) }) {
                 let simulation = Simulation.run(seed: seed)
-                let (coverage, violation) = (simulation.coverage, simulation.violation)
+                let coverage = simulation.coverage
+                let violation = simulation.violation
                 progress.withLock { progress in
                     progress.finished += 1
                     progress.coverage.add(coverage)

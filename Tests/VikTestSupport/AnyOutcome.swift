@@ -5,13 +5,13 @@ import VikWire
 /// The outcome of a request of any kind, for tests that keep all their requests in one table.
 package enum AnyOutcome: Sendable {
     case written(version: LogIndex, result: CommandResult)
-    case notApplied(Refusal)
+    case notApplied(Rejection)
     case unknown(UnknownReason)
     case served(QueryResult, index: LogIndex)
-    case notServed(Refusal)
+    case notServed(Rejection)
     case changed(index: LogIndex)
     /// Also stands for a missing report.
-    case notChanged(AdminRefusal)
+    case notChanged(AdminRejection)
     case report(ByteBuffer)
     case part(BackupPart, index: LogIndex)
 }
@@ -27,46 +27,46 @@ package struct AnySink: Sendable {
     package init(abandoned: AbandonedRequests? = nil, _ receive: @escaping @Sendable (Reply<AnyOutcome>) -> Void) {
         func sink<Outcome>(_ convert: @escaping @Sendable (Outcome) -> AnyOutcome) -> ReplySink<Outcome> {
             ReplySink(abandoned: abandoned) { replies in
-                for reply in replies { receive(Reply(token: reply.token, outcome: convert(reply.outcome))) }
+                for reply in replies { receive(Reply(requestID: reply.requestID, outcome: convert(reply.outcome))) }
             }
         }
         writes = sink {
             switch $0 {
             case .written(let version, let result): .written(version: version, result: result)
-            case .notApplied(let refusal): .notApplied(refusal)
+            case .notApplied(let rejection): .notApplied(rejection)
             case .unknown(let reason): .unknown(reason)
             }
         }
         reads = sink {
             switch $0 {
             case .served(let result, let index): .served(result, index: index)
-            case .notServed(let refusal): .notServed(refusal)
+            case .notServed(let rejection): .notServed(rejection)
             }
         }
         changes = sink {
             switch $0 {
             case .changed(let index): .changed(index: index)
-            case .notChanged(let refusal): .notChanged(refusal)
+            case .notChanged(let rejection): .notChanged(rejection)
             case .unknown(let reason): .unknown(reason)
             }
         }
         reports = sink {
             switch $0 {
             case .report(let text): .report(text)
-            case .noReport(let refusal): .notChanged(refusal)
+            case .noReport(let rejection): .notChanged(rejection)
             }
         }
         backups = sink {
             switch $0 {
             case .part(let part, let index): .part(part, index: index)
-            case .notServed(let refusal): .notServed(refusal)
+            case .notServed(let rejection): .notServed(rejection)
             }
         }
     }
 
-    package func caller(_ token: UInt64) -> Caller<WriteOutcome> { Caller(writes, token: token) }
-    package func caller(_ token: UInt64) -> Caller<ReadOutcome> { Caller(reads, token: token) }
-    package func caller(_ token: UInt64) -> Caller<AdminOutcome> { Caller(changes, token: token) }
-    package func caller(_ token: UInt64) -> Caller<ReportOutcome> { Caller(reports, token: token) }
-    package func caller(_ token: UInt64) -> Caller<BackupOutcome> { Caller(backups, token: token) }
+    package func caller(_ requestID: UInt64) -> Caller<WriteOutcome> { Caller(writes, requestID: requestID) }
+    package func caller(_ requestID: UInt64) -> Caller<ReadOutcome> { Caller(reads, requestID: requestID) }
+    package func caller(_ requestID: UInt64) -> Caller<AdminOutcome> { Caller(changes, requestID: requestID) }
+    package func caller(_ requestID: UInt64) -> Caller<ReportOutcome> { Caller(reports, requestID: requestID) }
+    package func caller(_ requestID: UInt64) -> Caller<BackupOutcome> { Caller(backups, requestID: requestID) }
 }

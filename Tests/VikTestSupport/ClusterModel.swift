@@ -5,7 +5,7 @@ import VikWire
 /// A dictionary-based model of a cluster's state, derived only from its committed entries. The engine must match it.
 package struct ClusterModel {
     package struct Lease: Equatable {
-        package let milliseconds: UInt64
+        package let ttl: ClusterDuration
         package var deadline: ClusterTime
         /// The time under which the lease appears in the deadline list.
         package var listed: ClusterTime
@@ -19,7 +19,7 @@ package struct ClusterModel {
     package var values: [[UInt8]: StoredValue] = [:]
     /// What watchers see of the last transaction.
     package private(set) var changes: [Change] = []
-    package private(set) var leases: [LogIndex: Lease] = [:]
+    package private(set) var leases: [LeaseID: Lease] = [:]
     /// The runs of idempotent transactions that the cluster remembers, oldest first.
     package private(set) var runs: [Run] = []
     /// Runs up to this index have been forgotten.
@@ -43,8 +43,8 @@ package struct ClusterModel {
         let decision: Decision
     }
 
-    /// How long each term's leader has served, in milliseconds.
-    private(set) var served: [Term: UInt64] = [:]
+    /// How long each term's leader has served.
+    private(set) var served: [Term: ClusterDuration] = [:]
     /// The number of internal (non-client) records in the engine, without those about its history.
     package private(set) var records = 0
     /// The clock's initial value, if the cluster started with existing data.
@@ -73,7 +73,7 @@ package struct ClusterModel {
                         case .lease(let id):
                             let lease = LeaseRecord(value)!
                             leases[id] = Lease(
-                                milliseconds: lease.milliseconds, deadline: lease.deadline,
+                                ttl: lease.ttl, deadline: lease.deadline,
                                 listed: lease.listedDeadline, owner: lease.owner, etcdID: lease.etcdID)
                         case .leaseOffset: leaseOffset = LeaseRecord.offset(value)!
                         case .configuration: configuration = try? Configuration(from: ByteBuffer(bytes: value))
@@ -112,10 +112,12 @@ package struct ClusterModel {
     // MARK: Entries
 
     package mutating func apply(_ transaction: Transaction, at index: LogIndex) -> Decision {
-        (changes, principal) = ([], transaction.principal)
+        changes = []
+        principal = transaction.principal
         guard let key = transaction.idempotencyKey else { return decide(transaction, at: index) }
         var transaction = transaction
-        (transaction.idempotencyKey, transaction.principal) = (nil, nil)
+        transaction.idempotencyKey = nil
+        transaction.principal = nil
         return once(key, transaction, at: index) { model in
             var decision = model.decide(transaction, at: index)
             if decision.deletions.count == 1, decision.deletions[0].next == nil,
@@ -136,7 +138,8 @@ package struct ClusterModel {
         lease payload: ByteBuffer, at index: LogIndex
     ) throws -> (result: CommandResult, outcome: LeaseOutcome?, ended: [[UInt8]]) {
         var rest = payload
-        let (command, prefixes) = (try LeaseCommand(from: payload), try LeaseCommand.removePrefixes(from: &rest))
+        let command = try LeaseCommand(from: payload)
+        let prefixes = try LeaseCommand.removePrefixes(from: &rest)
         principal = prefixes.principal
         guard let key = prefixes.key else {
             let (outcome, ended) = apply(command, at: index)
@@ -151,7 +154,7 @@ package struct ClusterModel {
     }
 
     /// Whether the principal is kept from a lease.
-    private func isForbidden(_ id: LogIndex, evenIfOwnerless: Bool = false) -> Bool {
+    private func isForbidden(_ id: LeaseID, evenIfOwnerless: Bool = false) -> Bool {
         guard let principal, principal.isEnforced, !principal.isAdmin, let lease = leases[id] else { return false }
         return lease.owner.map { $0 != principal.token } ?? evenIfOwnerless
     }
@@ -185,7 +188,7 @@ package struct ClusterModel {
         let own = owner == nil ? runs : runs.filter { $0.owner == owner }
         let share = owner == nil ? 0 : max(1, Int(key.memory.maxKeys) / max(1, access.tokens.count))
         if runs.count >= key.memory.maxKeys, own.count >= share {
-            let isOld = { [time] (run: Run) in run.time + UInt64(key.memory.leastMilliseconds) < time }
+            let isOld = { [time] (run: Run) in run.time + key.memory.minAge < time }
             let isLargest = owner != nil && own.count > key.memory.maxKeys / 2
             if let owner, case let old = own.prefix(2).prefix(while: isOld), let last = old.last {
                 forget(Array(old))
@@ -200,7 +203,7 @@ package struct ClusterModel {
         let decision = write(&self)
         runs.append(
             Run(
-                key: key.bytes, owner: owner, index: index, time: time, end: time + UInt64(key.memory.milliseconds),
+                key: key.bytes, owner: owner, index: index, time: time, end: time + key.memory.maxAge,
                 checksum: key.checksum, digest: key.fingerprint?.digest, transaction: transaction,
                 decision: decision.withoutKeys))
         return decision
@@ -211,15 +214,18 @@ package struct ClusterModel {
         var decision = Decision(failed == nil ? .then : .otherwise)
         if let failed {
             let stored = values[failed.key]
-            (decision.found, decision.lease) = (stored?.version ?? 0, stored?.expiration?.lease ?? 0)
+            decision.found = stored?.version ?? 0
+            decision.lease = stored?.expiration?.lease ?? 0
             if case .counter = failed.test, let stored, stored.number == nil {
                 return Decision(.notANumber, found: stored.version)
             }
         }
-        var (changed, changes) = (values, [Change]())
+        var changed = values
+        var changes = [Change]()
         func store(_ key: [UInt8], _ value: StoredValue?) {
             changed[key] = value
-            let (bytes, metadata) = (value.map { ByteBuffer(bytes: $0.bytes) }, value?.relative(to: time).metadata)
+            let bytes = value.map { ByteBuffer(bytes: $0.bytes) }
+            let metadata = value?.relative(to: time).metadata
             changes.append(Change(key: ByteBuffer(bytes: key), value: bytes, metadata: metadata))
         }
         for operation in failed == nil ? transaction.then : transaction.otherwise {
@@ -231,7 +237,7 @@ package struct ClusterModel {
                 let expiration: Expiration?
                 switch lifetime {
                 case .unlimited: expiration = nil
-                case .limited(let milliseconds): expiration = .at(time + milliseconds)
+                case .limited(let ttl): expiration = .at(time + ttl)
                 case .kept: expiration = before?.expiration
                 case .leased(let lease):
                     guard leases[lease] != nil else {
@@ -245,8 +251,8 @@ package struct ClusterModel {
                     StoredValue(
                         bytes: value, version: index, created: before.map(\.created) ?? index,
                         writes: before.map { $0.writes + 1 } ?? 1, expiration: expiration))
-            case .increment(let key, let amount, let milliseconds):
-                let expiration = milliseconds.map { Expiration.at(time + $0) }
+            case .increment(let key, let amount, let ttl):
+                let expiration = ttl.map { Expiration.at(time + $0) }
                 var value =
                     changed[key]
                     ?? StoredValue(bytes: [0x30], version: 0, created: index, writes: 0, expiration: expiration)
@@ -256,16 +262,18 @@ package struct ClusterModel {
                 guard let sum = Int64(exactly: Int128(number) + Int128(amount)) else {
                     return Decision(.overflow, found: value.version)
                 }
-                (value.bytes, value.version, value.writes) = (Array("\(sum)".utf8), index, value.writes + 1)
+                value.bytes = Array("\(sum)".utf8)
+                value.version = index
+                value.writes += 1
                 store(key, value)
                 decision.numbers.append(sum)
-            case .touch(let key, let milliseconds, let version):
+            case .touch(let key, let ttl, let version):
                 guard let value = changed[key] else { return Decision(.keyMissing) }
                 if let version, version != value.version { return Decision(.versionDiffers, found: value.version) }
                 if let lease = value.expiration?.lease {
                     return Decision(.keyLeased, found: value.version, lease: lease)
                 }
-                changed[key]?.expiration = .at(time + milliseconds)
+                changed[key]?.expiration = .at(time + ttl)
             case .delete(let key): store(key, nil)
             case .deleteRange(let start, let end, let limit):
                 let found = changed.keys.filter {
@@ -278,16 +286,18 @@ package struct ClusterModel {
             }
         }
         guard decision.deletions.reduce(0, { $0 + $1.keys.count }) <= 1_000 else {
-            return Decision(.refused, found: decision.found)
+            return Decision(.rejected, found: decision.found)
         }
-        (values, self.changes) = (changed, changes)
+        values = changed
+        self.changes = changes
         return decision
     }
 
     /// - Returns: the keys that expired, and the keys whose lease expired.
     package mutating func apply(_ clock: ClockEntry, in term: Term) -> (expired: [[UInt8]], leased: [[UInt8]]) {
-        served[term] = max(served[term] ?? 0, clock.served)
-        var (expired, leased): ([[UInt8]], [[UInt8]]) = ([], [])
+        served[term] = max(served[term] ?? .zero, clock.served)
+        var expired: [[UInt8]] = []
+        var leased: [[UInt8]] = []
         for deadline in clock.due where deadline.time < time && expired.count + leased.count < 1_000 {
             switch deadline.subject {
             case .key(let key) where values[key]?.expiration == .at(deadline.time):
@@ -309,32 +319,35 @@ package struct ClusterModel {
     private mutating func apply(_ command: LeaseCommand, at index: LogIndex) -> (
         outcome: LeaseOutcome, ended: [[UInt8]]
     ) {
-        func lease(_ milliseconds: UInt64, etcdID: UInt64? = nil) -> Lease {
+        func lease(_ ttl: ClusterDuration, etcdID: UInt64? = nil) -> Lease {
             Lease(
-                milliseconds: milliseconds, deadline: time + milliseconds, listed: time + milliseconds,
+                ttl: ttl, deadline: time + ttl, listed: time + ttl,
                 owner: principal?.token, etcdID: etcdID)
         }
         switch command {
-        case .grant(let milliseconds):
+        case .grant(let ttl):
             if let configuration, configuration.level >= .leaseIDs {
                 var offset = leaseOffset ?? LeaseID.firstOffset(in: configuration.clusterID)
-                while leases[index + Int(offset)] != nil { offset = LeaseID.offset(after: offset, at: index) }
+                while leases[LeaseID(grantedAt: index, offset: offset)] != nil {
+                    offset = LeaseID.offset(after: offset, at: index)
+                }
                 leaseOffset = offset
             }
-            let granted = lease(milliseconds)
-            leases[index + Int(leaseOffset ?? 0)] = granted
-            return (.granted(id: leaseOffset.map { index + Int($0) }), [])
-        case .grantChosen(let etcdID, let milliseconds):
-            let (id, granted) = (LeaseID.from(etcdID: etcdID), lease(milliseconds, etcdID: etcdID))
+            let granted = lease(ttl)
+            leases[LeaseID(grantedAt: index, offset: leaseOffset ?? 0)] = granted
+            return (.granted(id: leaseOffset.map { LeaseID(grantedAt: index, offset: $0) }), [])
+        case .grantChosen(let etcdID, let ttl):
+            let id = LeaseID(etcdID: etcdID)
+            let granted = lease(ttl, etcdID: etcdID)
             guard leases[id] == nil else { return (.exists, []) }
             leases[id] = granted
             return (.granted(id: id), [])
         case .renew(let ids):
             if let other = ids.first(where: { isForbidden($0) }) { return (.forbidden(other), []) }
             let known = ids.filter { leases[$0] != nil }
-            for id in known { leases[id]!.deadline = time + leases[id]!.milliseconds }
-            let shortest = known.map { leases[$0]!.milliseconds }.min()
-            return (.renewed(milliseconds: shortest ?? 0, gone: ids.filter { leases[$0] == nil }), [])
+            for id in known { leases[id]!.deadline = time + leases[id]!.ttl }
+            let shortest = known.map { leases[$0]!.ttl }.min()
+            return (.renewed(shortestTTL: shortest ?? .zero, gone: ids.filter { leases[$0] == nil }), [])
         case .end(let id):
             guard leases[id] != nil else { return (.ended(keys: nil), []) }
             if isForbidden(id, evenIfOwnerless: true) { return (.forbidden(id), []) }
@@ -343,7 +356,7 @@ package struct ClusterModel {
         }
     }
 
-    private mutating func end(_ id: LogIndex) -> [[UInt8]] {
+    private mutating func end(_ id: LeaseID) -> [[UInt8]] {
         leases[id] = nil
         let keys = values.filter { $0.value.expiration?.lease == id }.keys.sorted { $0.lexicographicallyPrecedes($1) }
         for key in keys { values[key] = nil }

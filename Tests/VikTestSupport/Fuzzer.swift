@@ -11,16 +11,17 @@ package enum Fuzzer {
     ///
     /// - Parameters:
     ///   - runs: the number of inputs. Some must be accepted and some rejected, or the samples prove nothing.
-    ///   - refusal: the error that `parse` throws to reject an input. Any other error fails the test.
+    ///   - rejection: the error that `parse` throws to reject an input. Any other error fails the test.
     ///   - parse: receives an input and its random generator. Use `#require` to check accepted inputs.
-    package static func run<Refusal: Error>(
-        _ samples: [[UInt8]], runs: Int = 20_000, refusal: Refusal.Type, _ test: String = #function,
+    package static func run<Rejection: Error>(
+        _ samples: [[UInt8]], runs: Int = 20_000, rejection: Rejection.Type, _ test: String = #function,
         at location: SourceLocation = #_sourceLocation,
         _ parse: (_ input: [UInt8], _ random: inout SplitMix64) throws -> Void
     ) {
         defer { CrashNote.running(nil) }
         let seeds = Seeds.range(runs, test)
-        var (accepted, refused) = (0, 0)
+        var accepted = 0
+        var rejected = 0
         for seed in seeds {
             CrashNote.running(seed)
             var random = SplitMix64(seed: seed)
@@ -28,15 +29,15 @@ package enum Fuzzer {
             do {
                 try parse(input, &random)
                 accepted += 1
-            } catch is Refusal {
-                refused += 1
+            } catch is Rejection {
+                rejected += 1
             } catch {
                 Issue.record("VIK_SEED=\(seed) makes \(input): \(error)", sourceLocation: location)
                 return
             }
         }
-        if seeds.count > 1, accepted == 0 || refused == 0 {
-            Issue.record("\(accepted) inputs were accepted, \(refused) refused", sourceLocation: location)
+        if seeds.count > 1, accepted == 0 || rejected == 0 {
+            Issue.record("\(accepted) inputs were accepted, \(rejected) refused", sourceLocation: location)
         }
     }
 

@@ -157,7 +157,7 @@ extension MemoryFileSystem {
         disk.withLock { $0.crashPoint = $0.callCount + count }
     }
 
-    /// Whether a call was refused because of ``crashAfter(calls:)``.
+    /// Whether a call was rejected because of ``crashAfter(calls:)``.
     package var hasReachedCrashPoint: Bool { disk.withLock { $0.callCount > $0.crashPoint } }
 
     /// Fails the call after the next `count` ones, once, with this errno (`ENOSPC`: as a full device). A write that

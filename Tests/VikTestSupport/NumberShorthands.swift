@@ -24,6 +24,10 @@ extension Term: Strideable {
     public func distance(to other: Self) -> Int { rawValue.distance(to: other.rawValue) }
 }
 
+extension TokenID {
+    package init(_ number: some BinaryInteger) { self.init(rawValue: UInt64(number)) }
+}
+
 extension BinaryInteger {
     package init(_ number: some WireInteger<UInt64>) { self.init(number.rawValue) }
 }
@@ -32,8 +36,10 @@ extension ClusterTime: ExpressibleByIntegerLiteral {
     public init(integerLiteral milliseconds: UInt64) { self.init(rawValue: milliseconds) }
 }
 
-extension ClusterTime {
-    package static func + (time: Self, milliseconds: UInt64) -> Self { time.adding(milliseconds: milliseconds) }
+extension ClusterDuration {
+    package static func random(in range: ClosedRange<Self>, using random: inout some RandomNumberGenerator) -> Self {
+        .milliseconds(.random(in: range.lowerBound.milliseconds...range.upperBound.milliseconds, using: &random))
+    }
 }
 
 extension UnixTime: ExpressibleByIntegerLiteral {

@@ -8,9 +8,13 @@ package struct TimedOut: Error, CustomStringConvertible {
     }
 }
 
+/// How long a test waits for something that must happen, in seconds. It only keeps a broken test from hanging, so it
+/// is far longer than a busy machine needs. A test passes a shorter limit only if the time is what it checks.
+package let hangTimeout: Double = 60
+
 /// Retries `attempt` until it returns a value, and throws if that takes too long. Blocks the thread.
 package func poll<Result>(
-    within seconds: Double, everyMilliseconds pause: UInt32 = 10, for what: @autoclosure () -> String,
+    within seconds: Double = hangTimeout, everyMilliseconds pause: UInt32 = 10, for what: @autoclosure () -> String,
     _ attempt: () throws -> Result?
 ) throws -> Result {
     let deadline = ContinuousClock.now + .seconds(seconds)
@@ -21,9 +25,9 @@ package func poll<Result>(
     }
 }
 
-/// The same for asynchronous tests. The default limit is long, because concurrent tests may delay both sides.
+/// The same for asynchronous tests.
 package nonisolated(nonsending) func eventually(
-    _ what: String = "the condition", within seconds: Double = 60, file: String = #fileID, line: Int = #line,
+    _ what: String = "the condition", within seconds: Double = hangTimeout, file: String = #fileID, line: Int = #line,
     _ condition: nonisolated(nonsending) () async throws -> Bool
 ) async throws {
     let deadline = ContinuousClock.now + .seconds(seconds)

@@ -4,7 +4,8 @@ extension Proposal {
     /// The same as a leader logs it for a client with this token.
     package func written(by token: TokenID) -> Proposal {
         var proposal = self
-        (proposal.stamp.token, proposal.recordsAuthor) = (token, kind.mayHaveAuthor)
+        proposal.stamp.token = token
+        proposal.recordsAuthor = kind.mayHaveAuthor
         return proposal
     }
 }

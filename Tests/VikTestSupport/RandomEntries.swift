@@ -2,6 +2,9 @@ import NIOCore
 import VikDB
 import VikWire
 
+/// The TTLs of random keys and leases.
+private let ttls: ClosedRange<ClusterDuration> = .seconds(1) ... .seconds(5)
+
 extension ClockEntry {
     /// An entry that expires some of the model's deadlines, and possibly one that the model does not have.
     package static func random(on model: ClusterModel, in term: Term, _ random: inout SplitMix64) -> ClockEntry {
@@ -12,14 +15,14 @@ extension ClockEntry {
             }
             due.append(
                 Deadline(
-                    Int.random(in: 0..<8, using: &random) == 0 ? time.subtracting(milliseconds: 1) : time, .key(key)))
+                    Int.random(in: 0..<8, using: &random) == 0 ? time - .milliseconds(1) : time, .key(key)))
         }
         for id in model.leases.keys.sorted() where Int.random(in: 0..<4, using: &random) > 0 {
             due.append(Deadline(model.leases[id]!.listed, .lease(id)))
         }
         if let oldest = model.runs.first { due.insert(Deadline(oldest.end, .idempotencyKeys), at: 0) }
         return ClockEntry(
-            served: model.served[term, default: 0] + .random(in: 0...1_500, using: &random),
+            served: model.served[term, default: .zero] + .random(in: .zero ... .milliseconds(1_500), using: &random),
             due: Array(due.prefix(20)))
     }
 }
@@ -35,8 +38,8 @@ extension LeaseCommand {
     package static func random(on model: ClusterModel, _ random: inout SplitMix64) -> LeaseCommand {
         let known = model.leases.keys.sorted() + [1]
         return switch Int.random(in: 0..<7, using: &random) {
-        case 6: .grantChosen(etcdID: .randomEtcdID(&random), milliseconds: .random(in: 1_000...5_000, using: &random))
-        case 0..<3: .grant(milliseconds: .random(in: 1_000...5_000, using: &random))
+        case 6: .grantChosen(etcdID: .randomEtcdID(&random), ttl: .random(in: ttls, using: &random))
+        case 0..<3: .grant(ttl: .random(in: ttls, using: &random))
         case 3..<5: .renew(known.filter { _ in Bool.random(using: &random) } + [known.randomElement(using: &random)!])
         default: .end(known.randomElement(using: &random)!)
         }
@@ -58,12 +61,13 @@ extension Transaction {
         on model: ClusterModel, key: @escaping (inout SplitMix64) -> [UInt8],
         value: (inout SplitMix64) -> [UInt8], _ random: inout SplitMix64
     ) -> Transaction {
-        let (values, makeKey) = (model.values, key)
+        let values = model.values
+        let makeKey = key
         let leases = model.leases.keys.sorted()
         func lifetime(_ random: inout SplitMix64) -> Lifetime {
             switch Int.random(in: 0..<10, using: &random) {
             case 0: .kept
-            case 1: .limited(.random(in: 1_000...5_000, using: &random))
+            case 1: .limited(.random(in: ttls, using: &random))
             case 2: leases.randomElement(using: &random).map { .leased($0) } ?? .unlimited
             case 3: Int.random(in: 0..<10, using: &random) == 0 ? .leased(1) : .unlimited
             default: .unlimited
@@ -105,16 +109,16 @@ extension Transaction {
             switch Int.random(in: 0..<12, using: &random) {
             case 10:
                 let amount = [1, -7, 1 << 62, .min].randomElement(using: &random)! as Int64
-                let milliseconds = Bool.random(using: &random) ? UInt64.random(in: 1_000...5_000, using: &random) : nil
+                let ttl = Bool.random(using: &random) ? ClusterDuration.random(in: ttls, using: &random) : nil
                 let counter = Array("counter \(Int.random(in: 0..<4, using: &random))".utf8)
                 let isCounter = Int.random(in: 0..<8, using: &random) > 0
-                return .increment(key: isCounter ? counter : key(&random), by: amount, milliseconds: milliseconds)
+                return .increment(key: isCounter ? counter : key(&random), by: amount, ttl: ttl)
             case 11 where touches < Transaction.maxTouches:
                 touches += 1
                 let existing = values.keys.sorted { $0.lexicographicallyPrecedes($1) }.randomElement(using: &random)
                 let key = Int.random(in: 0..<8, using: &random) > 0 ? existing ?? key(&random) : key(&random)
                 let version = Bool.random(using: &random) ? values[key]?.version : nil
-                return .touch(key: key, milliseconds: .random(in: 1_000...5_000, using: &random), version: version)
+                return .touch(key: key, ttl: .random(in: ttls, using: &random), version: version)
             case 0..<6: return .put(key: key(&random), value: value(&random), lifetime(&random))
             case 6..<8: return .delete(key: key(&random))
             default:
@@ -143,7 +147,8 @@ extension Transaction {
         if Bool.random(using: &random), let run = model.runs.randomElement(using: &random),
             let first = run.transaction
         {
-            (transaction, key) = (first, run.key)
+            transaction = first
+            key = run.key
         }
         transaction.idempotencyKey = .random(
             key, for: transaction, since: model.runs.randomElement(using: &random)?.index ?? 0, &random)
@@ -174,9 +179,9 @@ extension IdempotencyKey {
         _ bytes: [UInt8], for transaction: Transaction, since: LogIndex, _ random: inout SplitMix64
     ) -> IdempotencyKey {
         var memory = Memory()
-        memory.milliseconds = .random(in: 0...4_000, using: &random)
+        memory.maxAge = .milliseconds(UInt64(UInt32.random(in: 0...4_000, using: &random)))
         memory.maxKeys = .random(in: 1...8, using: &random)
-        memory.leastMilliseconds = .random(in: 0...1_000, using: &random)
+        memory.minAge = .milliseconds(UInt64(UInt32.random(in: 0...1_000, using: &random)))
         let request = transaction.encoded()
         var key = IdempotencyKey(bytes, for: request, since: Bool.random(using: &random) ? since : 0, memory)
         // As during an upgrade, some attempts have no fingerprint.

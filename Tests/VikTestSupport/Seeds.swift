@@ -10,6 +10,9 @@ package enum Seeds {
         getenv(variable).flatMap { UInt64(String(cString: $0)) }
     }
 
+    /// Whether the slowest tests run all their seeds and cases, as in CI. Otherwise they run a sample.
+    package static let isExhaustive = number("VIK_EXHAUSTIVE") == 1
+
     /// `count` fixed seeds.
     package static func list(_ count: Int) -> [UInt64] {
         if let given { return [given] }

@@ -9,7 +9,11 @@ package struct TokenModel: Equatable {
         var rights: [Right]
         var secrets: [SecretHashes]
 
-        package init(_ token: Token) { (id, rights, secrets) = (token.id, token.rights.all, token.secrets) }
+        package init(_ token: Token) {
+            id = token.id
+            rights = token.rights.all
+            secrets = token.secrets
+        }
     }
 
     package internal(set) var tokens: [String: Holder] = [:]
@@ -22,7 +26,7 @@ package struct TokenModel: Equatable {
         case .setMode(let new): mode = new
         case .create(_, let secret, let rights):
             guard secrets == nil else { return .exists }
-            tokens[name] = Holder(Token(name: name, id: index, rights: rights, secret: secret))
+            tokens[name] = Holder(Token(name: name, id: TokenID(createdAt: index), rights: rights, secret: secret))
         case _ where secrets == nil: return .notFound
         case .update(_, let rights): tokens[name]?.rights = rights.all
         case .delete: tokens[name] = nil
@@ -71,10 +75,11 @@ extension Principal {
     /// Marks half of the payloads, with one of three tokens.
     package static func markingAtRandom(_ payload: ByteBuffer, _ random: inout SplitMix64) -> ByteBuffer {
         guard Bool.random(using: &random) else { return payload }
-        let (isEnforced, isAdmin) = (
-            Int.random(in: 0..<6, using: &random) > 0, Int.random(in: 0..<6, using: &random) == 0
-        )
-        return Principal(token: .random(in: 1...3, using: &random), isEnforced: isEnforced, isAdmin: isAdmin).marking(
+        let isEnforced = Int.random(in: 0..<6, using: &random) > 0
+        let isAdmin = Int.random(in: 0..<6, using: &random) == 0
+        return Principal(
+            token: TokenID(UInt64.random(in: 1...3, using: &random)), isEnforced: isEnforced, isAdmin: isAdmin
+        ).marking(
             payload)
     }
 }

@@ -155,7 +155,8 @@ struct RegisterSearch {
 
     private mutating func takeOut(_ call: Int) {
         for event in [call, returnEvent[events[call].operation]] where event != 0 {
-            let (previous, next) = (events[event].previous, events[event].next)
+            let previous = events[event].previous
+            let next = events[event].next
             events[previous].next = next
             if next >= 0 { events[next].previous = previous }
         }
@@ -163,7 +164,8 @@ struct RegisterSearch {
 
     private mutating func putBack(_ call: Int) {
         for event in [returnEvent[events[call].operation], call] where event != 0 {
-            let (previous, next) = (events[event].previous, events[event].next)
+            let previous = events[event].previous
+            let next = events[event].next
             events[previous].next = event
             if next >= 0 { events[next].previous = event }
         }

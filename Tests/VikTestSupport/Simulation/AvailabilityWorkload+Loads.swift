@@ -29,7 +29,7 @@ extension AvailabilityWorkload {
             repeatOn(pick(8, 24)) { [self] in
                 let key = Array("file\(simulation.draw(0...7))".utf8)
                 return (
-                    .transaction(Transaction(then: [.touch(key: key, milliseconds: 9_000, version: nil)]), nil), nil
+                    .transaction(Transaction(then: [.touch(key: key, ttl: .seconds(9), version: nil)]), nil), nil
                 )
             }
         case .coldBatches:
@@ -38,7 +38,7 @@ extension AvailabilityWorkload {
             }
             repeatOn(4) { [self] in
                 let numbers = (0..<Self.batchKeys).map { _ in simulation.draw(0...Self.coldKeys - 1) }
-                return batch(Set(numbers).sorted(), .limited(pick(1_000, 9_000)))
+                return batch(Set(numbers).sorted(), .limited(.seconds(pick(1, 9))))
             }
         case .mixedSizes:
             repeatOn(120) { [self] in put("file\(simulation.draw(0...999))", bytes: 2_000) }
@@ -49,11 +49,11 @@ extension AvailabilityWorkload {
     }
 
     private func batch(_ numbers: [UInt64], _ lifetime: Lifetime) -> Request {
-        let token = simulation.clients.makeToken()
+        let requestID = simulation.clients.makeRequestID()
         let puts: [Transaction.Operation] = numbers.map { number in
-            .put(key: Array("cold\(number)".utf8), value: SimulatedValue.bytes("\(token)", padding: 200), lifetime)
+            .put(key: Array("cold\(number)".utf8), value: SimulatedValue.bytes("\(requestID)", padding: 200), lifetime)
         }
-        return (.transaction(Transaction(then: puts), nil), token)
+        return (.transaction(Transaction(then: puts), nil), requestID)
     }
 
     /// Sends these writes one after another, before the checks begin.

@@ -9,28 +9,43 @@ extension SimulationProfile {
         var random = SplitMix64(seed: seed ^ 0xa7a1_ab1e)
         self.init(seed: seed, nodeCount: [3, 3, 5].randomElement(using: &random)!)
         func pick<Value>(_ values: Value...) -> Value { values.randomElement(using: &random)! }
-        (clientCount, thinkTime, maxPaddingBytes, usesCodec) = (2, 10_000...100_000, 200, pick(false, true))
+        clientCount = 2
+        thinkTime = 10_000...100_000
+        maxPaddingBytes = 200
+        usesCodec = pick(false, true)
         // Any of the three may be the bottleneck.
         nanosecondsPerByte = [.log: pick(20, 400), .apply: pick(20, 400), .background: pick(100, 400, 1_000)]
-        (nodeOptions.requestWait, nodeOptions.laneStallTime, nodeOptions.writeStallTime) = (100, 100, 40)
-        (nodeOptions.successorLag, nodeOptions.stallCalmTime) = (20, 200)
+        nodeOptions.requestWait = 100
+        nodeOptions.laneStallTime = 100
+        nodeOptions.writeStallTime = 40
+        nodeOptions.successorLag = 20
+        nodeOptions.stallCalmTime = 200
         nodeOptions.windowBytes = 64 << 10...512 << 10
-        (nodeOptions.maxApplyEntries, nodeOptions.maxApplyBytes) = (64, 128 << 10)
-        (nodeOptions.logTailBytes, nodeOptions.snapshotChunkBytes) = (1 << 20, 64 << 10)
+        nodeOptions.maxApplyEntries = 64
+        nodeOptions.maxApplyBytes = 128 << 10
+        nodeOptions.logTailBytes = 1 << 20
+        nodeOptions.snapshotChunkBytes = 64 << 10
         nodeOptions.raft.electionTimeouts = 20...40
-        (nodeOptions.raft.appendBytes, nodeOptions.raft.maxInflightBytes) = (64 << 10, 1 << 20)
-        (nodeOptions.raft.entryCacheBytes, nodeOptions.raft.maxInflightAppends) = (512 << 10, 64)
+        nodeOptions.raft.appendBytes = 64 << 10
+        nodeOptions.raft.maxInflightBytes = 1 << 20
+        nodeOptions.raft.entryCacheBytes = 512 << 10
+        nodeOptions.raft.maxInflightAppends = 64
         logOptions = LogOptions(segmentBytes: 256 << 10)
-        (engineOptions.memtableMaxBytes, engineOptions.maxUnflushedLogBytes) = (256 << 10, 1 << 20)
-        (engineOptions.maxTableBytes, engineOptions.level1Bytes) = (256 << 10, 1 << 20)
-        (engineOptions.mergeSliceBytes, engineOptions.level0MergeTables) = (64 << 10, 4)
-        (engineOptions.level0SlowdownTables, engineOptions.level0StallTables) = (12, 20)
+        engineOptions.memtableMaxBytes = 256 << 10
+        engineOptions.maxUnflushedLogBytes = 1 << 20
+        engineOptions.maxTableBytes = 256 << 10
+        engineOptions.level1Bytes = 1 << 20
+        engineOptions.mergeSliceBytes = 64 << 10
+        engineOptions.level0MergeTables = 4
+        engineOptions.level0SlowdownTables = 12
+        engineOptions.level0StallTables = 20
         switch AvailabilityWorkload.Load(seed: seed) {
         case .largeValues, .touches: break
         // With slower merges these writers would take even the part of the pace that is kept for small writes.
         case .mixedSizes: nanosecondsPerByte = [.log: 400, .apply: 20, .background: 100]
         case .coldBatches:
-            (readTime, engineOptions.blockCacheBytes) = (pick(2_000, 4_000), 512 << 10)
+            readTime = pick(2_000, 4_000)
+            engineOptions.blockCacheBytes = 512 << 10
             nanosecondsPerByte = [.log: 20, .apply: 20, .background: 100]
         case .tokenChanges: syncTime = 5_000...10_000
         }
@@ -108,24 +123,28 @@ final class AvailabilityWorkload {
         if simulation.chance(30) { return delayLogs(leader: leader) }
         let position =
             simulation.chance(75) ? leader : Int.random(in: simulation.nodes.indices, using: &simulation.random)
-        let (lane, time) = (Lane.allCases.randomElement(using: &simulation.random)!, 2 * Self.faultyBound)
+        let lane = Lane.allCases.randomElement(using: &simulation.random)!
+        let time = 2 * Self.faultyBound
         if simulation.chance(65) {
             simulation.hang(lane, of: position, for: time)
         } else {
             simulation.slowDown(lane, of: position, by: pick(5, 30, 200), for: time)
         }
-        (faulty, healthySince) = ([simulation.nodes[position]], now + time + Self.recovery)
+        faulty = [simulation.nodes[position]]
+        healthySince = now + time + Self.recovery
         simulation.run(for: time)
         if position == leader, simulation.leaderPosition != leader { simulation.coverage[.stalledLeaders] += 1 }
     }
 
     /// The leader's log is slow, or every log, or those of a random set of nodes are slow or hang.
     private func delayLogs(leader: Int) {
-        let (nodes, time) = (simulation.nodes, 2 * Self.faultyBound)
+        let nodes = simulation.nodes
+        let time = 2 * Self.faultyBound
         faulty = pick([nodes[leader]], nodes, nodes.filter { _ in simulation.chance(60) })
         healthySince = now + time + Self.recovery
         if 2 * faulty.count > nodes.count { outageEnd = healthySince }
-        let (hangs, term) = (simulation.chance(25), simulation.oracle.committed.last?.term)
+        let hangs = simulation.chance(25)
+        let term = simulation.oracle.committed.last?.term
         for node in faulty where hangs { simulation.hang(.log, of: node.position, for: time) }
         for node in faulty where !hangs { simulation.delaySyncs(of: node.position, by: 250_000, for: time) }
         simulation.run(for: time)
@@ -155,7 +174,7 @@ final class AvailabilityWorkload {
 
     // MARK: Clients
 
-    typealias Request = (kind: SimulatedRequest.Kind, token: UInt64?)
+    typealias Request = (kind: SimulatedRequest.Kind, requestID: UInt64?)
 
     func pick<Value>(_ values: Value...) -> Value { values.randomElement(using: &simulation.random)! }
 
@@ -165,11 +184,12 @@ final class AvailabilityWorkload {
     }
 
     func put(_ key: String, bytes: Int) -> Request {
-        let token = simulation.clients.makeToken()
+        let requestID = simulation.clients.makeRequestID()
         var command = ByteBuffer()
         Command.writeHeader(operationCount: 1, into: &command)
-        Command.writePut(key: Array(key.utf8), value: SimulatedValue.bytes("\(token)", padding: bytes), into: &command)
-        return (.write(command: command, items: [(key, "\(token)")]), token)
+        Command.writePut(
+            key: Array(key.utf8), value: SimulatedValue.bytes("\(requestID)", padding: bytes), into: &command)
+        return (.write(command: command, items: [(key, "\(requestID)")]), requestID)
     }
 
     func send(
@@ -177,9 +197,9 @@ final class AvailabilityWorkload {
     ) {
         guard simulation.clients.isIssuing else { return }
         nextClient += 1
-        let token = simulation.issue(
-            request.kind, client: nextClient, at: node, token: request.token, forwards: true, timeout: timeout)
-        simulation.clients.continuations[token] = then
+        let requestID = simulation.issue(
+            request.kind, client: nextClient, at: node, requestID: request.requestID, forwards: true, timeout: timeout)
+        simulation.clients.continuations[requestID] = then
     }
 
     func after(_ pause: ClosedRange<UInt64>, _ action: @escaping () -> Void) {
@@ -189,7 +209,8 @@ final class AvailabilityWorkload {
     /// Abandons a large write and at once sends a small one to the same key, which must not be overwritten by it; or
     /// abandons a read from a table.
     private func giveUpEarly() {
-        let (node, key) = (simulation.nodes.randomElement(using: &simulation.random)!, "bulk\(simulation.draw(0...39))")
+        let node = simulation.nodes.randomElement(using: &simulation.random)!
+        let key = "bulk\(simulation.draw(0...39))"
         let next: (AnyOutcome?) -> Void = { [self] _ in after(0...100_000, giveUpEarly) }
         guard simulation.chance(10) else {
             return send((.get(key: key, .stale), nil), to: node, timeout: simulation.draw(500...20_000), then: next)
@@ -205,7 +226,9 @@ final class AvailabilityWorkload {
     private func insist(
         _ what: String, _ request: @escaping () -> Request, since: UInt64? = nil, then: @escaping (AnyOutcome) -> Void
     ) {
-        let (start, node, sent) = (since ?? now, healthyNode(), request())
+        let start = since ?? now
+        let node = healthyNode()
+        let sent = request()
         send(sent, to: node, timeout: Self.faultyBound / 3) { [self] outcome in
             let isHealthy = start >= healthySince
             let waited = now - min(now, max(start, outageEnd))
@@ -233,14 +256,16 @@ final class AvailabilityWorkload {
         insist(what, request) { [self] _ in after(20_000...200_000) { [self] in probe(what, request) } }
     }
 
-    private func grantLease(for time: UInt64, then: @escaping (LogIndex) -> Void) {
-        insist("a grant", { (.lease(.grant(milliseconds: time / 1_000)), nil) }) { outcome in
-            if case .written(let index, .leased(.granted(let lease))) = outcome { then(lease ?? index) }
+    private func grantLease(for time: UInt64, then: @escaping (LeaseID) -> Void) {
+        insist("a grant", { (.lease(.grant(ttl: .milliseconds(time / 1_000))), nil) }) { outcome in
+            if case .written(let index, .leased(.granted(let lease))) = outcome {
+                then(lease ?? LeaseID(grantedAt: index))
+            }
         }
     }
 
     private func holdLease() {
-        func renew(_ lease: LogIndex) {
+        func renew(_ lease: LeaseID) {
             insist("a renewal", { (.lease(.renew([lease])), nil) }) { [self] outcome in
                 guard case .written(_, .leased(.renewed(_, gone: []))) = outcome else {
                     return simulation.fail("lease \(lease) has ended although it was renewed in time")

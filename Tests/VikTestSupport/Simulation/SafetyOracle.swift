@@ -200,7 +200,7 @@ struct SafetyOracle {
 struct TrueLifetimes {
     /// In microseconds.
     private var keys: [[UInt8]: UInt64] = [:]
-    private var leases: [LogIndex: UInt64] = [:]
+    private var leases: [LeaseID: UInt64] = [:]
 
     /// - Parameters:
     ///   - model: the state after the entry.
@@ -213,34 +213,34 @@ struct TrueLifetimes {
             for operation in transaction.operations(for: decision.outcome) {
                 let isNew = model.get(String(decoding: operation.key, as: UTF8.self), at: entry.index - 1) == nil
                 switch operation {
-                case .put(let key, _, .limited(let milliseconds)), .touch(let key, let milliseconds, _):
-                    keys[key] = since + milliseconds * 1_000
-                case .increment(let key, _, let milliseconds?) where isNew: keys[key] = since + milliseconds * 1_000
+                case .put(let key, _, .limited(let ttl)), .touch(let key, let ttl, _):
+                    keys[key] = since + ttl.milliseconds * 1_000
+                case .increment(let key, _, let ttl?) where isNew: keys[key] = since + ttl.milliseconds * 1_000
                 default: break
                 }
             }
         case .lease:
             if case .forbidden = model.leaseOutcomes[entry.index] { return }
-            let renewed: [LogIndex]
+            let renewed: [LeaseID]
             switch try? LeaseCommand(from: entry.payload) {
             case .grant, .grantChosen:
                 guard case .granted(let id) = model.leaseOutcomes[entry.index] else { return }
-                renewed = [id ?? entry.index]
+                renewed = [id ?? LeaseID(grantedAt: entry.index)]
             case .renew(let ids): renewed = ids
             case .end, nil: renewed = []
             }
-            for id in renewed { leases[id] = model.newest.leases[id].map { since + $0.milliseconds * 1_000 } }
+            for id in renewed { leases[id] = model.newest.leases[id].map { since + $0.ttl.milliseconds * 1_000 } }
         default: break
         }
     }
 
     /// Nil if the lease was part of the cluster's initial data.
-    func earliestEnd(of lease: LogIndex) -> UInt64? { leases[lease] }
+    func earliestEnd(of lease: LeaseID) -> UInt64? { leases[lease] }
 
     func earliestEnd(of key: [UInt8], in model: ClusterModel) -> UInt64? {
         switch model.values[key]?.expiration {
         case .at: keys[key]
-        case .withLease(let lease): earliestEnd(of: LogIndex(lease))
+        case .withLease(let lease): earliestEnd(of: LeaseID(rawValue: lease))
         case .after, nil: nil
         }
     }

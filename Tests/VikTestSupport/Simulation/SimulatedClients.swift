@@ -54,17 +54,17 @@ struct ClientState {
     var unanswered: [UInt64: Int] = [:]
     var outcomes: [UInt64: AnyOutcome] = [:]
     /// Writes that the node reported as not applied.
-    var refused: Set<UInt64> = []
+    var rejected: Set<UInt64> = []
     var isIssuing = false
     /// Leases granted to clients; some may have ended.
-    var leases: [LogIndex] = []
+    var leases: [LeaseID] = []
     /// Transactions that have an idempotency key and are not known to have been rejected.
     var repeatable: [Transaction] = []
     /// Requests that retry one of those transactions.
     var repetitions: Set<UInt64> = []
     /// Where writes go first.
     var leaderHint = 0
-    private var nextToken: UInt64 = 1
+    private var nextRequestID: UInt64 = 1
     let keys: [String]
 
     init(_ profile: SimulationProfile) {
@@ -72,9 +72,9 @@ struct ClientState {
         keys = (0..<profile.keyCount).map { "k\($0)" }
     }
 
-    mutating func makeToken() -> UInt64 {
-        defer { nextToken += 1 }
-        return nextToken
+    mutating func makeRequestID() -> UInt64 {
+        defer { nextRequestID += 1 }
+        return nextRequestID
     }
 }
 

@@ -147,7 +147,7 @@ final class SimulatedProcess {
     init(
         number: Int, node: SimulatedNode, address: String, stores: StoreIdentity, recovered: RecoveredNode,
         cluster: [String], bootstrapWithout: [String], joined: Configuration?, peers: [MemberID: String],
-        options: NodeOptions, seed: UInt64, clock: @escaping () -> UInt64, wallClock: (() -> UnixTime)?
+        options: NodeOptions, seed: UInt64, clock: @escaping () -> MonotonicInstant, wallClock: (() -> UnixTime)?
     ) {
         self.number = number
         self.node = node
@@ -161,7 +161,8 @@ final class SimulatedProcess {
         let identity = NodeIdentity(
             identity, cluster: cluster, bootstrapWithout: bootstrapWithout, joined: joined)
         var status = NodeStatus(isReplicated: true, nodeID: node.nodeName)
-        (status.memberID, status.peerSecurity) = (node.member, .secret)
+        status.memberID = node.member
+        status.peerSecurity = .secret
         board = StatusBoard(status)
         shell = NodeShell(
             identity: identity, options: options, recovered: recovered, executor: executor, inbox: inbox,
@@ -178,7 +179,7 @@ final class SimulatedProcess {
         sender.takeAll()
     }
 
-    var refusals: [(member: MemberID, reason: String)] { sender.refusals }
+    var rejections: [(member: MemberID, reason: String)] { sender.rejections }
 
     var snapshotReceivers: Set<MemberID> { sender.snapshotReceivers }
 
@@ -204,13 +205,13 @@ final class SimulatedProcess {
         identity.answer(to: hello, shell.localHello(to: hello.member))
     }
 
-    func refusal(to hello: Hello) -> Hello {
-        identity.refusal(to: hello, shell.localHello(to: hello.member))
+    func rejection(to hello: Hello) -> Hello {
+        identity.rejection(to: hello, shell.localHello(to: hello.member))
     }
 
     /// The reason, if any, for rejecting a hello or the response to its own hello.
-    func refusal(of hello: Hello, dialled: MemberID? = nil) -> HelloRefusal? {
-        identity.refusal(
+    func rejection(of hello: Hello, dialled: MemberID? = nil) -> HelloRejection? {
+        identity.rejection(
             of: hello, shell.localHello(to: hello.member), dialled: dialled.map { ($0, .control) }, isPeer: knows)
     }
 }
@@ -249,7 +250,8 @@ struct LogShadow {
         } else {
             terms = []
         }
-        (base, baseTerm) = (index, term)
+        base = index
+        baseTerm = term
     }
 
     mutating func append(_ term: Term) {

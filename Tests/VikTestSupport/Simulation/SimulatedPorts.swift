@@ -75,10 +75,10 @@ final class SimulatedSender: PeerSender {
     }
 
     /// Protocol violations by other members; empty if all members are honest.
-    private(set) var refusals: [(member: MemberID, reason: String)] = []
+    private(set) var rejections: [(member: MemberID, reason: String)] = []
 
-    func refuse(_ member: MemberID, reason: String) {
-        refusals.append((member, reason))
+    func reject(_ member: MemberID, reason: String) {
+        rejections.append((member, reason))
     }
 
     func flush() {}

@@ -59,7 +59,7 @@ extension Simulation {
 
     @discardableResult
     func issueWrite(_ keys: [String], deletes: Bool = false, client: Int, at node: SimulatedNode) -> UInt64 {
-        let token = clients.makeToken()
+        let requestID = clients.makeRequestID()
         var command = ByteBuffer()
         var items: [(key: String, value: String?)] = []
         Command.writeHeader(operationCount: keys.count, into: &command)
@@ -70,15 +70,15 @@ extension Simulation {
                 Command.writeDelete(key: Array(key.utf8), into: &command)
                 items.append((key, nil))
             } else {
-                let value = keys.count == 1 ? "\(token)" : "\(token)-\(ordinal)"
+                let value = keys.count == 1 ? "\(requestID)" : "\(requestID)-\(ordinal)"
                 let padding = Int.random(in: 0...profile.maxPaddingBytes, using: &random)
                 Command.writePut(
                     key: Array(key.utf8), value: SimulatedValue.bytes(value, padding: padding), into: &command)
                 items.append((key, value))
             }
         }
-        issue(.write(command: command, items: items), client: client, at: node, token: token)
-        return token
+        issue(.write(command: command, items: items), client: client, at: node, requestID: requestID)
+        return requestID
     }
 
     /// - Parameters:
@@ -86,13 +86,13 @@ extension Simulation {
     ///   - timeout: when the client gives up; nil for well after the node does.
     @discardableResult
     func issue(
-        _ kind: SimulatedRequest.Kind, client: Int, at node: SimulatedNode, token given: UInt64? = nil,
+        _ kind: SimulatedRequest.Kind, client: Int, at node: SimulatedNode, requestID given: UInt64? = nil,
         forwards: Bool? = nil, timeout: UInt64? = nil
     ) -> UInt64 {
-        let token = given ?? clients.makeToken()
+        let requestID = given ?? clients.makeRequestID()
         guard let process = node.process else { preconditionFailure("requests go to a running node") }
         judging(node) {
-            clients.pending[token] = SimulatedRequest(
+            clients.pending[requestID] = SimulatedRequest(
                 client: client, kind: kind, call: now, floor: oracle.heardIndex, node: node, process: process.number)
         }
         let sink = clients.sinks[client % clients.sinks.count].sink
@@ -100,7 +100,7 @@ extension Simulation {
         func write(_ proposal: Proposal) -> NodeInput {
             var proposal = proposal
             proposal.mayBeForwarded = mayBeForwarded
-            return .write(proposal, sink.caller(token))
+            return .write(proposal, sink.caller(requestID))
         }
         let input: NodeInput =
             switch kind {
@@ -108,45 +108,45 @@ extension Simulation {
             case .transaction(let transaction, let reads): write(Proposal(transaction, reads: reads))
             case .lease(let command): write(Proposal(command))
             case .get(let key, let consistency):
-                .read(.get(key: Array(key.utf8)), ReadOptions(consistency), sink.caller(token))
+                .read(.get(key: Array(key.utf8)), ReadOptions(consistency), sink.caller(requestID))
             case .range(let start, let end, let limit, let consistency):
                 .read(
                     .range(start: Array(start.utf8), end: Array(end.utf8), limit: limit, maxBytes: 64 << 10),
-                    ReadOptions(consistency), sink.caller(token))
-            case .backup(let step, _, _): .backUp(step, sink.caller(token))
+                    ReadOptions(consistency), sink.caller(requestID))
+            case .backup(let step, _, _): .backUp(step, sink.caller(requestID))
             case .changes(let index, let consistency):
                 .read(
                     .changes(after: index, maxBytes: 4 << 10),
-                    ReadOptions(consistency, minIndex: consistency == .stale ? index + 1 : 0), sink.caller(token))
+                    ReadOptions(consistency, minIndex: consistency == .stale ? index + 1 : 0), sink.caller(requestID))
             case .page(let start, let end, let limit, let pin, _):
                 .read(
                     .pinned(
                         pin,
                         RangeQuery(start: Array(start.utf8), end: Array(end.utf8), limit: limit, maxBytes: 64 << 10)),
-                    pin == .new ? .linearizable : .stale, sink.caller(token))
+                    pin == .new ? .linearizable : .stale, sink.caller(requestID))
             }
         at(process, after: draw(20...400)) { [unowned self] in
-            clients.unanswered[token] = process.number
+            clients.unanswered[requestID] = process.number
             // Unlike TCP, some simulated links reorder messages.
             if case .write = kind, profile.isOrdered || !mayBeForwarded {
-                clients.arrivals[token] = (process.number, clients.arrivals.count)
+                clients.arrivals[requestID] = (process.number, clients.arrivals.count)
             }
             arrive(input, at: process)
         }
         // The client's timeout is longer than the node's, but finite, because a node may be paused.
         schedule(after: timeout ?? UInt64(profile.nodeOptions.requestWait.ticks) * 10_000 * 2) { [unowned self] in
-            guard clients.pending[token] != nil else { return }
-            clients.abandoned.insert(token)
-            clients.givenUp.insert(token)
-            conclude(token, nil)
+            guard clients.pending[requestID] != nil else { return }
+            clients.abandoned.insert(requestID)
+            clients.givenUp.insert(requestID)
+            conclude(requestID, nil)
         }
-        return token
+        return requestID
     }
 
     /// Gives up on the requests pending at a process that has ended.
     func abandonRequests(at process: SimulatedProcess) {
-        let tokens = clients.pending.filter { $0.value.process == process.number }.map(\.key).sorted()
-        for token in tokens { conclude(token, nil) }
+        let requestIDs = clients.pending.filter { $0.value.process == process.number }.map(\.key).sorted()
+        for requestID in requestIDs { conclude(requestID, nil) }
         clients.unanswered = clients.unanswered.filter { $0.value != process.number }
     }
 
@@ -156,17 +156,17 @@ extension Simulation {
     func takeReplies(fromDisk: Bool = false) {
         for sink in clients.sinks {
             for reply in sink.replies.takeAll() {
-                guard clients.unanswered.removeValue(forKey: reply.token) != nil else {
-                    return fail("request \(reply.token) was answered twice")
+                guard clients.unanswered.removeValue(forKey: reply.requestID) != nil else {
+                    return fail("request \(reply.requestID) was answered twice")
                 }
-                if clients.givenUp.contains(reply.token) { checkAbandoned(reply, fromDisk: fromDisk) }
-                if let request = clients.pending[reply.token] {
+                if clients.givenUp.contains(reply.requestID) { checkAbandoned(reply, fromDisk: fromDisk) }
+                if let request = clients.pending[reply.requestID] {
                     judging(request.node) { judge(reply, to: request) }
                 }
                 // Some responses never reach their client.
                 if isFaulty, chance(2) { continue }
                 schedule(after: draw(0...300)) { [unowned self] in
-                    if clients.pending[reply.token] != nil { conclude(reply.token, reply.outcome) }
+                    if clients.pending[reply.requestID] != nil { conclude(reply.requestID, reply.outcome) }
                 }
             }
         }
@@ -174,20 +174,20 @@ extension Simulation {
 
     private func checkAbandoned(_ reply: Reply<AnyOutcome>, fromDisk: Bool) {
         switch reply.outcome {
-        case .served where fromDisk: fail("the disk serves read \(reply.token), whose client has left")
+        case .served where fromDisk: fail("the disk serves read \(reply.requestID), whose client has left")
         case .notServed: coverage[.abandonedReads] += 1
         case .notApplied:
             coverage[.abandonedWrites] += 1
-            clients.refused.insert(reply.token)
+            clients.rejected.insert(reply.requestID)
         default: break
         }
     }
 
     /// Checks a response against the committed history immediately, whether or not it reaches its client.
     private func judge(_ reply: Reply<AnyOutcome>, to request: SimulatedRequest) {
-        trace.note(12, reply.token, text: "request \(reply.token): \(brief(reply.outcome))")
+        trace.note(12, reply.requestID, text: "request \(reply.requestID): \(brief(reply.outcome))")
         switch reply.outcome {
-        case .notApplied: clients.refused.insert(reply.token)
+        case .notApplied: clients.rejected.insert(reply.requestID)
         case .unknown, .notServed, .changed, .notChanged, .report: break
         case .written(let version, let result):
             let isCommitted =
@@ -204,10 +204,10 @@ extension Simulation {
                 }
             guard isCommitted else {
                 return fail(
-                    "write \(reply.token) was answered by \(result) at entry \(version), which is not what was committed"
+                    "write \(reply.requestID) was answered by \(result) at entry \(version), which is not what was committed"
                 )
             }
-            if version <= request.floor { fail("write \(reply.token) is older than what was known before it") }
+            if version <= request.floor { fail("write \(reply.requestID) is older than what was known before it") }
         case .served(.changes(nil), let index):
             judge(reply, to: request, at: index) { mayLackChanges(request, at: index) }
         case .served(let result, let index):
@@ -224,10 +224,10 @@ extension Simulation {
 
     private func judge(_ reply: Reply<AnyOutcome>, to read: SimulatedRequest, at index: LogIndex, isRight: () -> Bool) {
         if read.isLinearizable, index < read.floor {
-            return fail("read \(reply.token) at \(index) is older than \(read.floor), which was known before it")
+            return fail("read \(reply.requestID) at \(index) is older than \(read.floor), which was known before it")
         }
         guard index <= oracle.committedIndex else { return fail("a read was answered past what is committed") }
-        if !isRight() { fail("read \(reply.token) of \(read.kind) at \(read.node.nodeName) got \(reply.outcome)") }
+        if !isRight() { fail("read \(reply.requestID) of \(read.kind) at \(read.node.nodeName) got \(reply.outcome)") }
     }
 
     /// A node that forwarded a transaction does not know which keys it deleted.
@@ -271,16 +271,16 @@ extension Simulation {
     }
 
     /// The client learns the outcome of its request, or gives up (nil), and continues.
-    private func conclude(_ token: UInt64, _ outcome: AnyOutcome?) {
-        let request = clients.pending.removeValue(forKey: token)!
-        clients.outcomes[token] = outcome
-        judging(request.node) { record(token, request, outcome) }
-        if let next = clients.continuations.removeValue(forKey: token) { return next(outcome) }
+    private func conclude(_ requestID: UInt64, _ outcome: AnyOutcome?) {
+        let request = clients.pending.removeValue(forKey: requestID)!
+        clients.outcomes[requestID] = outcome
+        judging(request.node) { record(requestID, request, outcome) }
+        if let next = clients.continuations.removeValue(forKey: requestID) { return next(outcome) }
         if readNextPage(after: request, outcome) || readNextPart(after: request, outcome) { return }
         if request.client < profile.clientCount { scheduleClient(request.client) }
     }
 
-    private func record(_ token: UInt64, _ request: SimulatedRequest, _ outcome: AnyOutcome?) {
+    private func record(_ requestID: UInt64, _ request: SimulatedRequest, _ outcome: AnyOutcome?) {
         switch outcome {
         case .written(let index, _): oracle.heardIndex = max(oracle.heardIndex, index)
         case .served(_, let index) where request.isLinearizable, .part(_, let index) where request.isLinearizable:
@@ -288,11 +288,11 @@ extension Simulation {
         default: break
         }
         switch request.kind {
-        case .write(_, let items): record(token, request, items, outcome)
+        case .write(_, let items): record(requestID, request, items, outcome)
         case .transaction(let transaction, _):
-            record(token, request, effects(of: transaction, token, outcome), outcome)
+            record(requestID, request, effects(of: transaction, requestID, outcome), outcome)
         case .lease(let command): record(command, request, outcome)
-        case .get, .range, .page: recordRead(token, request, outcome)
+        case .get, .range, .page: recordRead(requestID, request, outcome)
         case .backup, .changes: break
         }
     }
@@ -311,7 +311,7 @@ extension Simulation {
     }
 
     func record(
-        _ token: UInt64, _ request: SimulatedRequest, _ items: [(key: String, value: String?)],
+        _ requestID: UInt64, _ request: SimulatedRequest, _ items: [(key: String, value: String?)],
         _ outcome: AnyOutcome?
     ) {
         let result: HistoryOperation.Outcome
@@ -320,11 +320,11 @@ extension Simulation {
             result = .ok
             coverage[.writesAcknowledged] += 1
             clients.leaderHint = request.node.position
-        case .notApplied(let refusal):
+        case .notApplied(let rejection):
             result = .notApplied
-            coverage[.writesRefused] += 1
+            coverage[.writesRejected] += 1
             clients.leaderHint = Int.random(in: 0..<nodes.count, using: &random)
-            if case .notLeader(let leader?) = refusal,
+            if case .notLeader(let leader?) = rejection,
                 let node = nodes.first(where: { leader.authority.hasPrefix($0.nodeName + ":") })
             {
                 clients.leaderHint = node.position
@@ -339,13 +339,13 @@ extension Simulation {
                 HistoryOperation(
                     client: request.client, kind: value == nil ? .delete : .put, key: key, value: value,
                     call: request.call * 1_000, return: outcome == nil ? nil : now * 1_000, outcome: result,
-                    node: request.node.nodeName, group: items.count > 1 ? token : nil))
+                    node: request.node.nodeName, group: items.count > 1 ? requestID : nil))
         }
     }
 
-    private func recordRead(_ token: UInt64, _ request: SimulatedRequest, _ outcome: AnyOutcome?) {
+    private func recordRead(_ requestID: UInt64, _ request: SimulatedRequest, _ outcome: AnyOutcome?) {
         guard case .served(let result, _) = outcome else {
-            if case .notServed = outcome { coverage[.readsRefused] += 1 }
+            if case .notServed = outcome { coverage[.readsRejected] += 1 }
             return
         }
         var reads: [(key: String, value: String?)] = []
@@ -369,7 +369,8 @@ extension Simulation {
             oracle.history.operations.append(
                 HistoryOperation(
                     client: request.client, kind: .get, key: key, value: value, call: request.call * 1_000,
-                    return: now * 1_000, outcome: .ok, node: request.node.nodeName, group: reads.count > 1 ? token : nil
+                    return: now * 1_000, outcome: .ok, node: request.node.nodeName,
+                    group: reads.count > 1 ? requestID : nil
                 ))
         }
     }

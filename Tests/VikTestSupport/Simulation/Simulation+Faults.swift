@@ -144,7 +144,10 @@ extension Simulation {
         hostility.syncTime = 100...2_000
         for node in nodes {
             node.slowness = 1
-            for lane in node.process?.lanes ?? [] { (lane.hangsUntil, lane.slowdown) = (0, (1, 0)) }
+            for lane in node.process?.lanes ?? [] {
+                lane.hangsUntil = 0
+                lane.slowdown = (1, 0)
+            }
             node.disk.failCall(after: 1 << 40, code: 0)
             node.disk.capacity = .max
             resume(node)

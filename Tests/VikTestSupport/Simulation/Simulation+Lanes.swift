@@ -102,7 +102,8 @@ extension Simulation {
         _ lane: SimulatedLane, of process: SimulatedProcess, for time: UInt64, reads: UInt64,
         then action: @escaping () -> Void
     ) {
-        let (start, serial) = (now, lane.lane == .apply ? min(reads, 8) : reads)
+        let start = now
+        let serial = lane.lane == .apply ? min(reads, 8) : reads
         occupy(lane, of: process, for: time + serial * profile.readTime) { [unowned self] in
             guard reads > serial, profile.readTime > 0 else { return action() }
             let prefetch = process.lanes[Lane.prefetch.rawValue]
@@ -125,7 +126,8 @@ extension Simulation {
             4, UInt64(process.node.position), UInt64(lane.lane.rawValue),
             text: "\(process.node.nodeName) \(lane.lane) job")
         if now < lane.slowdown.until { coverage[.jobsSlowed] += 1 }
-        let (before, readsBefore) = (writtenBytes(of: process), process.node.disk.readCount)
+        let before = writtenBytes(of: process)
+        let readsBefore = process.node.disk.readCount
         lane.running.remove(at: Int.random(in: lane.running.indices, using: &random)).run()
         let readsInOrder = [.log, .background, .snapshot, .watch].contains(lane.lane)
         let reads = readsInOrder ? 0 : process.node.disk.readCount - readsBefore
@@ -133,7 +135,8 @@ extension Simulation {
         let followUps = process.executor.submitted.takeAll()
         takeReplies(fromDisk: lane.lane == .disk)
         process.gateway?.wake()
-        let (inputs, bytes) = (process.inbox.posted.takeAll(), max(before, writtenBytes(of: process)) - before)
+        let inputs = process.inbox.posted.takeAll()
+        let bytes = max(before, writtenBytes(of: process)) - before
         // Only now is it known how much the job has read and written.
         let work = bytes * profile.nanosecondsPerByte[lane.lane, default: 0] / 1_000
         lane.lastJob = now

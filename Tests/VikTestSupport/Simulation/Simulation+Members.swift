@@ -102,17 +102,17 @@ extension Simulation {
         let asked = position ?? (chance(80) ? leaderPosition : nil) ?? Int.random(in: 0..<nodes.count, using: &random)
         guard let process = nodes[asked].process else { return }
         trace.note(16, UInt64(asked), text: "operator asks \(nodes[asked].nodeName): \(request)")
-        let token = clients.makeToken()
+        let requestID = clients.makeRequestID()
         let forwards = chance(50)
         at(process, after: draw(20...400)) { [unowned self] in
-            arrive(.administer(request, forwards: forwards, operatorSink.sink.caller(token)), at: process)
+            arrive(.administer(request, forwards: forwards, operatorSink.sink.caller(requestID)), at: process)
         }
     }
 
     func takeOperatorReplies() {
         for reply in operatorSink.replies.takeAll() {
-            trace.note(17, reply.token, text: "operator is told \(reply.outcome)")
-            if case .notChanged = reply.outcome { coverage[.changesRefused] += 1 }
+            trace.note(17, reply.requestID, text: "operator is told \(reply.outcome)")
+            if case .notChanged = reply.outcome { coverage[.changesRejected] += 1 }
         }
     }
 

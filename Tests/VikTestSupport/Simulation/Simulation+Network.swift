@@ -22,7 +22,8 @@ extension Simulation {
         if case .forwardedWrite = message { arrivals = Array(arrivals.prefix(1)) }
         if arrivals.isEmpty { coverage[.messagesLost] += 1 }
         if arrivals.count > 1 { coverage[.messagesDuplicated] += 1 }
-        let (member, store) = (sender.member, sender.store)
+        let member = sender.member
+        let store = sender.store
         for arrival in arrivals {
             schedule(after: arrival - now) { [unowned self] in
                 deliver(message, from: sender, as: member, store, to: receiver, target)
@@ -41,7 +42,8 @@ extension Simulation {
         }
         let arrival = max(now + draw(hostility.delay), link.lastArrival + 1)
         process.snapshotLinks[position]!.lastArrival = arrival
-        let (member, store) = (process.node.member, process.node.store)
+        let member = process.node.member
+        let store = process.node.store
         schedule(after: arrival - now) { [unowned self] in
             guard process.snapshotLinks[position]?.number == link.number else { return }
             deliver(message, from: process.node, as: member, store, to: receiver, link.target)
@@ -135,9 +137,9 @@ extension Simulation {
         let acknowledged = process.shell.core.acknowledgedLog(of: member)
         let hello = process.hello(to: member)
         var answer = target.answer(to: hello)
-        if let refusal = target.refusal(of: hello) {
-            if refusal.isOfOtherCluster { coverage[.otherClustersRefused] += 1 }
-            if refusal.mayBeNew {
+        if let rejection = target.rejection(of: hello) {
+            if rejection.isOfOtherCluster { coverage[.otherClustersRejected] += 1 }
+            if rejection.mayBeNew {
                 arrive(.acquainted(hello), at: target)
                 if target.shell.mayBeNew(hello) {
                     coverage[.acquaintances] += 1
@@ -145,26 +147,26 @@ extension Simulation {
                 }
                 verifyOwnIdentity(target)
             }
-            guard refusal.isOfFormerMember || refusal.isOfNewcomer else { return }
-            if refusal.isOfNewcomer { answer = target.refusal(to: hello) }
+            guard rejection.isOfFormerMember || rejection.isOfNewcomer else { return }
+            if rejection.isOfNewcomer { answer = target.rejection(to: hello) }
             answer.isPeerUnknown = true
-        } else if target.shell.storeRefusal(of: hello) != nil {
-            coverage[.storesRefused] += 1
-            answer.isStoreRefused = true
+        } else if target.shell.storeRejection(of: hello) != nil {
+            coverage[.storesRejected] += 1
+            answer.isStoreRejected = true
         }
         var buffer = ByteBuffer()
         FrameEncoder.write(helloReply: answer, into: &buffer)
         guard let frame = try? FrameDecoder(mode: .helloReply).next(from: &buffer), (try? Hello(from: frame)) == answer
         else { return fail("the codec changes a hello") }
-        if let refusal = process.refusal(of: answer, dialled: member) {
-            if refusal.isByStrangers {
+        if let rejection = process.rejection(of: answer, dialled: member) {
+            if rejection.isByStrangers {
                 arrive(.unknownToPeer(answer), at: process)
                 verifyOwnIdentity(process)
             }
             return
         }
-        guard process.shell.storeRefusal(of: answer) == nil else { return }
-        if answer.isStoreRefused { return arrive(.storeRefused(answer), at: process) }
+        guard process.shell.storeRejection(of: answer) == nil else { return }
+        if answer.isStoreRejected { return arrive(.storeRejected(answer), at: process) }
         if answer.isPeerUnknown {
             coverage[.unknownToPeer] += 1
             return arrive(.unknownToPeer(answer), at: process)

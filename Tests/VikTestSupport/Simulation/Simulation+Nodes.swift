@@ -173,7 +173,7 @@ extension Simulation {
             text: "\(process.node.nodeName) term \(core.term) commit \(core.commit) last \(core.lastIndex) applied "
                 + "\(process.shell.applied) \(core.role)")
         for (message, member) in process.takeMessages() { send(message, from: process, to: member) }
-        if let (member, reason) = process.refusals.first {
+        if let (member, reason) = process.rejections.first {
             fail("\(process.node.nodeName) refuses \(node(member)?.nodeName ?? "\(member)"): \(reason)")
         }
         observe(process)

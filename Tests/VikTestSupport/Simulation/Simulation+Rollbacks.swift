@@ -139,14 +139,14 @@ extension Simulation {
         crash(process.node, restartAfter: profile.restoresBackups ? draw(10_000...500_000) : nil)
     }
 
-    /// A node refuses to start if its tables hold entries that its rolled-back log lacks.
+    /// A node rejects to start if its tables hold entries that its rolled-back log lacks.
     ///
     /// - Returns: whether `error` reports that case.
     func noticeOlderLog(of node: SimulatedNode, _ error: StorageError) -> Bool {
         guard node.rollback?.isOfLogAlone == true, case .corrupt(SimulatedNode.logDirectory, _, _) = error else {
             return false
         }
-        coverage[.olderLogsRefused] += 1
+        coverage[.olderLogsRejected] += 1
         node.rollback?.isNoticed = true
         scheduleStart(of: node, after: draw(10_000...500_000))
         return true

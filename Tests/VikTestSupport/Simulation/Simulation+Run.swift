@@ -56,9 +56,9 @@ extension Simulation {
         guard mustServe else { return }
         var written: UInt64?
         let isWritten = run(within: Self.livenessBound) {
-            if let token = written {
-                if case .written? = clients.outcomes[token] { return true }
-                guard clients.pending[token] == nil else { return false }
+            if let requestID = written {
+                if case .written? = clients.outcomes[requestID] { return true }
+                guard clients.pending[requestID] == nil else { return false }
             }
             written = leaderPosition.map { issueWrite(["majority"], client: .max, at: nodes[$0]) }
             return false
@@ -68,9 +68,9 @@ extension Simulation {
             isWritten
             && run(within: Self.livenessBound) {
                 for node in members where isUp(node) {
-                    if let token = reads[node.position] {
-                        if case .served? = clients.outcomes[token] { continue }
-                        guard clients.pending[token] == nil else { return false }
+                    if let requestID = reads[node.position] {
+                        if case .served? = clients.outcomes[requestID] { continue }
+                        guard clients.pending[requestID] == nil else { return false }
                     }
                     reads[node.position] = issue(.get(key: "majority", .linearizable), client: .max, at: node)
                     return false
@@ -267,17 +267,19 @@ extension Simulation {
 
     private func judgeHistory(of oracle: SafetyOracle) {
         // The write that arrived last among those in the log so far, by process, term and key (invariant 45).
-        var latest: [String: (token: UInt64, position: Int)] = [:]
+        var latest: [String: (requestID: UInt64, position: Int)] = [:]
         for entry in oracle.committed where entry.kind == .command {
             _ = try? Command.forEachOperation(in: entry.payload) { _, key, value in
                 let name = value.map { SimulatedValue.name(Array($0.prefix(30))).prefix { $0 != "-" } }
-                guard let token = name.flatMap({ UInt64($0) }) else { return }
-                if clients.refused.contains(token) { fail("write \(token) was refused, and is entry \(entry.index)") }
-                guard let (process, position) = clients.arrivals[token] else { return }
+                guard let requestID = name.flatMap({ UInt64($0) }) else { return }
+                if clients.rejected.contains(requestID) {
+                    fail("write \(requestID) was refused, and is entry \(entry.index)")
+                }
+                guard let (process, position) = clients.arrivals[requestID] else { return }
                 let queue = "\(process) \(entry.term) \(String(decoding: key, as: UTF8.self))"
-                if let other = latest.updateValue((token, position), forKey: queue), other.position > position {
+                if let other = latest.updateValue((requestID, position), forKey: queue), other.position > position {
                     fail(
-                        "write \(other.token) has overtaken write \(token) to the same key"
+                        "write \(other.requestID) has overtaken write \(requestID) to the same key"
                     )
                 }
             }

@@ -16,9 +16,9 @@ extension Simulation {
             check { () throws(Violation) in try oracle.voted(node.store, for: receiver, in: reply.term) }
             node.claims.claim(vote: receiver, in: reply.term)
         case .voteReply(let reply) where reply.isPreVote:
-            if !reply.isGranted { coverage[.preVoteRefused] += 1 }
+            if !reply.isGranted { coverage[.preVoteRejected] += 1 }
         case .voteReply(let reply):
-            coverage[.voteRefused] += 1
+            coverage[.voteRejected] += 1
             node.claims.claim(term: reply.term)
         case .appendReply(let reply):
             node.claims.claim(term: reply.term)
@@ -127,7 +127,8 @@ extension Simulation {
 
     /// The start of the log has advanced: the log was compacted or replaced by a snapshot.
     private func observeBase(_ process: SimulatedProcess, _ core: borrowing RaftCore) throws(Violation) {
-        let (base, node) = (core.baseIndex, process.node)
+        let base = core.baseIndex
+        let node = process.node
         guard base > process.shadow.base, let term = core.termOfEntry(at: base), base <= core.commit else {
             throw Violation("\(node.nodeName)'s log begins after \(base), which is not committed")
         }

@@ -62,16 +62,16 @@ extension Simulation {
     }
 
     /// The outcome of a request; nil while it is pending.
-    package func outcome(of token: UInt64) -> AnyOutcome? {
-        clients.outcomes[token]
+    package func outcome(of requestID: UInt64) -> AnyOutcome? {
+        clients.outcomes[requestID]
     }
 
     /// Waits for a request to complete.
-    package func awaitOutcome(of token: UInt64, within time: UInt64 = 5_000_000) -> AnyOutcome? {
-        run(within: time) { clients.pending[token] == nil }
+    package func awaitOutcome(of requestID: UInt64, within time: UInt64 = 5_000_000) -> AnyOutcome? {
+        run(within: time) { clients.pending[requestID] == nil }
         // Advance the clock, so that the next request starts strictly after this one ended.
         run(for: 1)
-        return outcome(of: token)
+        return outcome(of: requestID)
     }
 
     /// Whether the store that a node has now is on record for it, as far as the node at `position` knows.

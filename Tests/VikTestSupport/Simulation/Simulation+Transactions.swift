@@ -4,14 +4,14 @@ import VikWire
 /// Clients that issue conditional writes. Most conditions hold at the time they are issued.
 extension Simulation {
     func issueTransaction(on key: String, client: Int, at node: SimulatedNode) {
-        let token = clients.makeToken()
+        let requestID = clients.makeRequestID()
         let bytes = Array(key.utf8)
         var found: StoredValue?
         judging(node) { found = oracle.model.get(key, at: oracle.committedIndex) }
         var made = 0
         func value() -> [UInt8] {
             made += 1
-            return SimulatedValue.bytes("\(token)-\(made)", padding: 0)
+            return SimulatedValue.bytes("\(requestID)-\(made)", padding: 0)
         }
         let condition: Transaction.Test =
             switch Int.random(in: 0..<4, using: &random) {
@@ -21,7 +21,7 @@ extension Simulation {
             }
         func lifetime() -> Lifetime {
             switch Int.random(in: 0..<10, using: &random) {
-            case 0..<2: .limited(draw(1_000...2_000))
+            case 0..<2: .limited(.milliseconds(draw(1_000...2_000)))
             case 2: .kept
             case 3..<5: clients.leases.randomElement(using: &random).map { .leased($0) } ?? .leased(1)
             default: .unlimited
@@ -48,13 +48,13 @@ extension Simulation {
             // Every log begins with a configuration.
             judging(node) { since = max(1, oracle.committedIndex) }
             transaction.idempotencyKey = .random(
-                Array("\(token)".utf8), for: transaction, since: since, &random)
+                Array("\(requestID)".utf8), for: transaction, since: since, &random)
             // Only this guarantees that no transaction runs twice.
             transaction.idempotencyKey!.since = since
         }
         // A transaction without reads would expose reads that another client requested at the same log index.
         let reads = chance(50) ? readsAlong(transaction) : nil
-        issue(.transaction(transaction, reads), client: client, at: node, token: token)
+        issue(.transaction(transaction, reads), client: client, at: node, requestID: requestID)
     }
 
     /// Retries a transaction that was executed, or whose outcome is unknown to its client.
@@ -64,21 +64,23 @@ extension Simulation {
         guard !node.isFormer, let transaction = clients.repeatable.suffix(20).randomElement(using: &random) else {
             return false
         }
-        let token = clients.makeToken()
-        clients.repetitions.insert(token)
+        let requestID = clients.makeRequestID()
+        clients.repetitions.insert(requestID)
         issue(
             .transaction(transaction, chance(50) ? readsAlong(transaction) : nil), client: client, at: node,
-            token: token)
+            requestID: requestID)
         return true
     }
 
     /// Most renewals find their lease alive, because clients renew in time.
     func issueLease(client: Int, at node: SimulatedNode) {
-        let (known, hasLeaseIDs) = (clients.leases.suffix(8), oracle.configuration?.level ?? .first >= .leaseIDs)
+        let known = clients.leases.suffix(8)
+        let hasLeaseIDs = oracle.configuration?.level ?? .first >= .leaseIDs
         let command: LeaseCommand =
             switch Int.random(in: 0..<10, using: &random) {
-            case 2 where hasLeaseIDs: .grantChosen(etcdID: .randomEtcdID(&random), milliseconds: draw(1_000...2_000))
-            case 0..<3: .grant(milliseconds: draw(1_000...2_000))
+            case 2 where hasLeaseIDs:
+                .grantChosen(etcdID: .randomEtcdID(&random), ttl: .milliseconds(draw(1_000...2_000)))
+            case 0..<3: .grant(ttl: .milliseconds(draw(1_000...2_000)))
             case 9: .end(known.randomElement(using: &random) ?? 1)
             default: .renew(known.isEmpty ? [1] : Array(known))
             }
@@ -90,7 +92,8 @@ extension Simulation {
         clients.leaderHint = request.node.position
         switch result {
         // Other clients' leases must not be revoked by chance.
-        case .granted(let id): if request.client < profile.clientCount { clients.leases.append(id ?? version) }
+        case .granted(let id):
+            if request.client < profile.clientCount { clients.leases.append(id ?? LeaseID(grantedAt: version)) }
         case .renewed(_, let gone):
             guard case .renew(let leases) = command else { return }
             coverage[.leasesRenewed] += leases.count - gone.count
@@ -99,9 +102,10 @@ extension Simulation {
     }
 
     /// A process's clock. It runs slightly fast or slow, and only differences between readings are meaningful.
-    func makeClock() -> () -> UInt64 {
-        let (start, speed) = (draw(1...1 << 40), draw(999_200...1_000_800))
-        return { [unowned self] in start + now * speed / 1_000 }
+    func makeClock() -> () -> MonotonicInstant {
+        let start = draw(1...1 << 40)
+        let speed = draw(999_200...1_000_800)
+        return { [unowned self] in MonotonicInstant(nanoseconds: start + now * speed / 1_000) }
     }
 
     /// The true time of day, in seconds.
@@ -137,10 +141,10 @@ extension Simulation {
 
     /// A transaction's writes, as far as its client knows. Without a response, either branch may have taken effect.
     func effects(
-        of transaction: Transaction, _ token: UInt64, _ outcome: AnyOutcome?
+        of transaction: Transaction, _ requestID: UInt64, _ outcome: AnyOutcome?
     ) -> [(key: String, value: String?)] {
         // The effects are recorded with the first attempt.
-        if clients.repetitions.contains(token) {
+        if clients.repetitions.contains(requestID) {
             noteRepetition(outcome)
             return []
         }

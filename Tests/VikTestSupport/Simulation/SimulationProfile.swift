@@ -103,7 +103,8 @@ package struct SimulationProfile: Sendable {
         engineOptions.level1Bytes = 64 << 10
         engineOptions.levelRatio = 2
         engineOptions.mergeSliceBytes = 16 << 10
-        (engineOptions.mergeThreads, engineOptions.mergesSerially) = (1 + Int(seed % 3), true)
+        engineOptions.mergeThreads = 1 + Int(seed % 3)
+        engineOptions.mergesSerially = true
         nodeOptions.raft.electionTimeouts = 10...20
         nodeOptions.raft.heartbeatInterval = 2
         nodeOptions.raft.usedStoreTimeout = 200
@@ -205,7 +206,7 @@ package struct SimulationProfile: Sendable {
     /// Limits that a run may reach, by age, by size and by the number of tables.
     mutating func drawHistory(_ random: inout SplitMix64) {
         var history = HistoryOptions()
-        history.seconds = [2, 3_600, 3_600].randomElement(using: &random)!
+        history.maxAge = .seconds([2, 3_600, 3_600].randomElement(using: &random)!)
         history.maxBytes = [2 << 10, 20 << 10, 1 << 20, 1 << 30].randomElement(using: &random)!
         history.maxTables = [2, 32].randomElement(using: &random)!
         engineOptions.history = history

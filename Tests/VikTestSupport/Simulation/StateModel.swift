@@ -115,7 +115,8 @@ struct StateModel {
     /// Records the versions that these keys have in ``newest``.
     private mutating func adopt(_ keys: some Sequence<[UInt8]>, at index: LogIndex) {
         for key in keys {
-            let (name, value) = (String(decoding: key, as: UTF8.self), newest.values[key])
+            let name = String(decoding: key, as: UTF8.self)
+            let value = newest.values[key]
             if versions[name]?.last?.value != value { write(name, value, at: index) }
         }
     }

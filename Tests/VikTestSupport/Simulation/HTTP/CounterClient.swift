@@ -51,7 +51,8 @@ final class CounterClient {
         let first = stride(from: 0, to: workload.profile.bulkKeys, by: 100).first {
             workload.model.newest.values[Array(BulkWriter.key($0).utf8)] != nil
         }
-        let (key, node) = (BulkWriter.key((first ?? 0) + Int(workload.draw(1...99))), workload.anyNode())
+        let key = BulkWriter.key((first ?? 0) + Int(workload.draw(1...99)))
+        let node = workload.anyNode()
         // The first transaction uses up the credit for TTLs.
         for keys in [(0..<100).map { "t/\($0)" }, [key]] {
             let puts = keys.map { #"{"op":"put","key":"\#($0.base64)","value":"","ttl":3600}"# }
@@ -69,7 +70,7 @@ final class CounterClient {
             defer { next() }
             guard let response, response.status == 200 else { return }
             let stored = workload.model.get(key, at: response.index("version") ?? 0)
-            if stored?.version != version || stored?.expiration != .after(2_000) {
+            if stored?.version != version || stored?.expiration != .after(.seconds(2)) {
                 workload.fail(call, response, "but the key is \(String(describing: stored?.metadata))")
             }
             workload.simulation.coverage[.touches] += 1
@@ -77,7 +78,8 @@ final class CounterClient {
     }
 
     private func awaitKey(_ key: String) {
-        let (call, floor) = (HTTPCall("GET", "/kv/\(key.base64)?wait=1&until=exists"), workload.acknowledged)
+        let call = HTTPCall("GET", "/kv/\(key.base64)?wait=1&until=exists")
+        let floor = workload.acknowledged
         let wasMissing = workload.model.newest.values[Array(key.utf8)] == nil
         workload.call(call, at: workload.anyNode()) { [self] response in
             defer { next() }

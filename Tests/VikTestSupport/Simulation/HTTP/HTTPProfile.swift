@@ -25,7 +25,8 @@ extension NodeOptions {
     /// Keeps no flushed entries, so that a watcher's position is gone at this node although others have it.
     var withoutHistory: NodeOptions {
         var options = self
-        (options.logTailEntries, options.watchHistory) = (0, 0)
+        options.logTailEntries = 0
+        options.watchHistory = 0
         return options
     }
 }
@@ -46,38 +47,59 @@ extension SimulationProfile {
         if http.isTimely {
             faults = pick([.handOver], [.pause], [.crash, .stop, .pause, .handOver], [])
             if faults == [.handOver] { faultPause = 300_000...700_000 }
-            (hasSlowJobs, syncTime) = (false, 100...1_000)
+            hasSlowJobs = false
+            syncTime = 100...1_000
         } else {
             let possible: [Fault] = [
                 .crash, .leave, .stop, .pause, .slowDisk, .isolate, .split, .cutAppends, .handOver, .hungLane,
                 .slowLane,
             ]
             faults = possible.filter { _ in chance(50) }
-            (lossChance, duplicationChance) = (pick(0, 0, 30), pick(0, 20))
+            lossChance = pick(0, 0, 30)
+            duplicationChance = pick(0, 20)
             delay = pick(50...400, 500...5_000)
             http.fillsDisks = chance(30)
         }
         usesCodec = chance(50)
         if chance(25) {
-            (http.firstLevel, http.raisesLevel) = (pick(.transactions, .idempotencyKeys, .cleanup), chance(60))
+            http.firstLevel = pick(.transactions, .idempotencyKeys, .cleanup)
+            http.raisesLevel = chance(60)
         }
 
         switch Int.random(in: 0..<10, using: &random) {
-        case 0: (http.bulkKeys, http.watchers) = (pick(3_000, 6_000), 6)
-        case 1: (http.watchers, http.writers, http.maxValueBytes) = (300, 1, 20_000)
-        case 2: (http.watchers, http.maxValueBytes) = (20, 150_000)
-        case 3: (http.bulkKeys, http.watchers) = (1_000, 30)
-        default: (http.watchers, http.writers) = (.random(in: 3...12, using: &random), pick(2, 5))
+        case 0:
+            http.bulkKeys = pick(3_000, 6_000)
+            http.watchers = 6
+        case 1:
+            http.watchers = 300
+            http.writers = 1
+            http.maxValueBytes = 20_000
+        case 2:
+            http.watchers = 20
+            http.maxValueBytes = 150_000
+        case 3:
+            http.bulkKeys = 1_000
+            http.watchers = 30
+        default:
+            http.watchers = .random(in: 3...12, using: &random)
+            http.writers = pick(2, 5)
         }
-        if seed % 20 == 1 { (http.bulkKeys, http.watchers, http.maxValueBytes) = (6_000, 6, 2_000) }
-        if seed % 5 == 0 { (http.usesTokens, http.firstLevel) = (true, .newest) }
+        if seed % 20 == 1 {
+            http.bulkKeys = 6_000
+            http.watchers = 6
+            http.maxValueBytes = 2_000
+        }
+        if seed % 5 == 0 {
+            http.usesTokens = true
+            http.firstLevel = .newest
+        }
         http.gateway.adminAccess = .everyone
         for number in 1...nodeCount { http.gateway.browserRules.addHost(of: "node\(number):8080") }
         http.gateway.maxConnections = 600
         http.gateway.maxUnsentBytes = pick(1 << 20, 4 << 20)
         http.gateway.limits.maxTransactionOperations = 1_000
         http.gateway.limits.maxRangeBytes = 64 << 10
-        http.gateway.limits.idempotencyMemory.milliseconds = 15_000
+        http.gateway.limits.idempotencyMemory.maxAge = .seconds(15)
         http.gateway.forwardsWrites = chance(30)
         http.gateway.commitTimeout = .milliseconds(3_400)
         http.gateway.answerTimeout = .seconds(5)
@@ -109,7 +131,8 @@ extension SimulationProfile {
         engineOptions.maxTableBytes = 256 << 10
         engineOptions.mergeSliceBytes = 1 << 20
         engineOptions.level1Bytes = 512 << 10
-        (engineOptions.level0SlowdownTables, engineOptions.level0StallTables) = (8, 12)
+        engineOptions.level0SlowdownTables = 8
+        engineOptions.level0StallTables = 12
         if chance(90) { drawHistory(&random) }
     }
 }

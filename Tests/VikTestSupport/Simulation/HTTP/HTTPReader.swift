@@ -73,7 +73,7 @@ final class HTTPReader {
         if case .after(let left) = value.expiration {
             // A cache must either learn the new remaining time, or never have kept the old one.
             let seconds = response.header("Vik-Expires-In").flatMap { UInt64($0) } ?? .max
-            guard (left / 1_000...left / 1_000 + 1).contains(seconds),
+            guard (left.seconds...left.seconds + 1).contains(seconds),
                 isRaw || response.header("Cache-Control") == "no-store"
             else { return false }
         }
@@ -83,7 +83,8 @@ final class HTTPReader {
 
     /// - Parameter before: the index of the first page, and the items so far.
     private func page(_ target: String, of prefix: String, at node: SimulatedNode, _ before: (LogIndex, [String])?) {
-        let (call, floor) = (HTTPCall("GET", target), workload.acknowledged)
+        let call = HTTPCall("GET", target)
+        let floor = workload.acknowledged
         workload.call(call, at: node) { [self] response in
             guard let response, response.status == 200, let index = response.index("index") else { return next() }
             workload.simulation.coverage[.httpPages] += 1

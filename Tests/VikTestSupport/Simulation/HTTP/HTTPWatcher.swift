@@ -54,7 +54,10 @@ final class HTTPWatcher {
         query = (prefixes.map { "prefix=\($0)" } + keys.sorted().map { "key=\($0)" } + ["keys_only=\(isKeysOnly)"])
             .joined(separator: "&")
         // The first entry is soon gone from some nodes, but not from all.
-        if !wantsState || workload.chance(40) { (since, position) = ("1", 1) }
+        if !wantsState || workload.chance(40) {
+            since = "1"
+            position = 1
+        }
     }
 
     private var simulation: Simulation { workload.simulation }
@@ -74,9 +77,14 @@ final class HTTPWatcher {
                 ["Accept: text/event-stream"] + (lastEventID.isEmpty ? [] : ["Last-Event-ID: \(lastEventID)"])
         }
         guard let connection = workload.connect(to: node), let process = node.process else { return reconnect() }
-        (self.connection, pendingEventID, pendingData, hasReset) = (connection, lastEventID, nil, false)
-        (heardAt, floor) = (simulation.now, workload.acknowledged)
-        var (parser, rest) = (ResponseParser(), [UInt8]())
+        self.connection = connection
+        pendingEventID = lastEventID
+        pendingData = nil
+        hasReset = false
+        heardAt = simulation.now
+        floor = workload.acknowledged
+        var parser = ResponseParser()
+        var rest = [UInt8]()
         let trouble = workload.trouble(scale: workload.pick(600, 5_000, 200_000), percent: 50)
         connection.send(call.encoded(for: node), isStream: true, trouble) { [self] bytes in
             guard let bytes else { return reconnect() }
@@ -104,7 +112,8 @@ final class HTTPWatcher {
         hasReset = false
         // A page is reloaded, and starts again from the position in its URL.
         if kind == .browser, wantsState, since != nil, workload.isIssuing, items == nil, workload.chance(30) {
-            (lastEventID, position) = ("", 1)
+            lastEventID = ""
+            position = 1
         }
         simulation.schedule(after: workload.draw(1_000...400_000)) { [self] in connect() }
     }
@@ -135,7 +144,8 @@ final class HTTPWatcher {
                 return workload.fail(call, response, "instead of \(lines)")
             }
             simulation.coverage[.polledChanges] += lines.count
-            (position, since) = (id, "\(id)@\(response.string("cluster") ?? "")")
+            position = id
+            since = "\(id)@\(response.string("cluster") ?? "")"
             simulation.schedule(after: workload.draw(0...200_000)) { [self] in connect() }
         }
     }
@@ -147,7 +157,8 @@ final class HTTPWatcher {
             checkIsGone(at: process)
             // The client reads the state by other means.
             position = simulation.oracle.committedIndex
-            (since, lastEventID) = ("\(position)", "")
+            since = "\(position)"
+            lastEventID = ""
         case 503 where !workload.profile.isTimely || response.string("code") != "not_ready": break
         case 503 where process.isStopping || !process.shell.core.mayServeReads || kind == .poll: break
         case 429 where kind == .poll: break
@@ -180,7 +191,8 @@ final class HTTPWatcher {
 
     private func receive(message: String, from process: SimulatedProcess) {
         let start = String(decoding: message.utf8.prefix(80), as: UTF8.self)
-        let (type, id) = (start.string("type"), start.index("id") ?? 0)
+        let type = start.string("type")
+        let id = start.index("id") ?? 0
         simulation.trace.note(
             22, id.rawValue, UInt64(message.utf8.count), text: "a watcher gets \(message.prefix(200))")
         switch type {
@@ -188,7 +200,8 @@ final class HTTPWatcher {
             cluster = start.string("cluster") ?? ""
             if id == position, items == nil { simulation.coverage[.resumedWatches] += 1 }
         case "reset":
-            (items, hasReset) = ([], true)
+            items = []
+            hasReset = true
             if kind == .stream { since = nil }
         case "item" where hasReset: items?.append(message)
         case "synced" where hasReset:
@@ -197,7 +210,8 @@ final class HTTPWatcher {
                     "the initial state at \(id) is wrong, or older than \(floor): \(items?.prefix(3) ?? [])")
             }
             simulation.coverage[.initialStates] += 1
-            (items, position) = (nil, id)
+            items = nil
+            position = id
             advance(to: id)
         case "change", "progress":
             guard items == nil else { return simulation.fail("a watch continues although its state is incomplete") }
@@ -260,8 +274,8 @@ extension KeyMetadata {
     var json: String {
         let fields = #","created":\#(created),"writes":\#(writes)"#
         return switch expiration {
-        case .after(let milliseconds): fields + #","expires_in":\#((milliseconds + 999) / 1_000)"#
-        case .withLease(let lease): fields + #","lease":\#(LeaseID.from(etcdID: lease))"#
+        case .after(let left): fields + #","expires_in":\#((left.milliseconds + 999) / 1_000)"#
+        case .withLease(let lease): fields + #","lease":\#(LeaseID(etcdID: lease))"#
         case .at, nil: fields
         }
     }

@@ -34,14 +34,19 @@ final class HTTPWorkload {
         guard !profile.usesTokens else { return runWithTokens() }
         let writers = (0..<profile.writers).map { HTTPWriter(number: $0, self) }
         let watchers = (0..<profile.watchers).map { HTTPWatcher(number: $0, self) }
-        let (bulk, reader) = (BulkWriter(self), HTTPReader(self))
+        let bulk = BulkWriter(self)
+        let reader = HTTPReader(self)
         let holders = (0..<3).map { LeaseHolder(number: $0, self) }
-        let (counter, etcdWatcher) = (CounterClient(self), EtcdWatcher(self))
-        let (historian, archiver) = (HistoryClient(self), LogClient(self))
+        let counter = CounterClient(self)
+        let etcdWatcher = EtcdWatcher(self)
+        let historian = HistoryClient(self)
+        let archiver = LogClient(self)
         let etcdClients = (0..<2).map { EtcdClient(number: $0, self) }
+        let lockClients = (0..<3).map { _ in EtcdLockClient(self) }
         for start in writers.map({ $0.next }) + holders.map({ $0.acquire }) + [bulk.next, reader.next] { start() }
         for start in etcdClients.map({ $0.next }) + [counter.next, etcdWatcher.connect, historian.next] { start() }
         archiver.next()
+        for client in lockClients { client.next() }
         // A fleet starts at once, here or when the keys have been loaded.
         simulation.schedule(after: pick(0, 1_000_000)) { for watcher in watchers { watcher.connect() } }
         if profile.isTimely { timeliness.start() }
@@ -50,7 +55,8 @@ final class HTTPWorkload {
         simulation.startFaults()
         simulation.run(for: simulation.profile.faultyTime)
 
-        (isIssuing, isHostile) = (false, false)
+        isIssuing = false
+        isHostile = false
         simulation.endFaults(restarting: true)
         // Requests that outlasted their clients end within their timeouts.
         simulation.run(for: 6_000_000)
@@ -68,13 +74,15 @@ final class HTTPWorkload {
         proveNothingIsLeft()
         extendLifetime(
             (writers, watchers, bulk, reader, holders, counter, etcdClients, etcdWatcher, historian, archiver))
+        extendLifetime(lockClients)
     }
 
     private func runWithTokens() {
         guard let tokens = TokenWorkload(self) else { return simulation.fail("the first token cannot be created") }
         simulation.startFaults()
         simulation.run(for: simulation.profile.faultyTime)
-        (isIssuing, isHostile) = (false, false)
+        isIssuing = false
+        isHostile = false
         simulation.endFaults(restarting: true)
         simulation.run(for: 6_000_000)
         guard simulation.run(within: Simulation.livenessBound, until: { simulation.isSettled }) else {
@@ -92,10 +100,13 @@ final class HTTPWorkload {
     func call(
         _ request: HTTPCall, at node: SimulatedNode, redirects: Int = 3, _ done: @escaping (SimulatedResponse?) -> Void
     ) {
-        let (process, trouble) = (node.process?.number ?? 0, request.mayBreak ? trouble(scale: 300) : .init())
+        let process = node.process?.number ?? 0
+        let trouble = request.mayBreak ? trouble(scale: 300) : .init()
         let kept = idle.removeValue(forKey: process).flatMap { $0.isReusable ? $0 : nil }
         guard let connection = kept ?? connect(to: node) else { return simulation.schedule(after: 1_000) { done(nil) } }
-        var (parser, body, isOver) = (ResponseParser(), [UInt8](), false)
+        var parser = ResponseParser()
+        var body = [UInt8]()
+        var isOver = false
         simulation.trace.note(20, UInt64(node.position), text: "\(node.nodeName) gets \(request.brief)")
         connection.send(request.encoded(for: node), isStream: false, trouble) {
             [unowned self, unowned connection] bytes in
@@ -106,7 +117,8 @@ final class HTTPWorkload {
             }
             body += parser.parse(bytes)
             guard parser.isComplete, var response = parser.response else { return }
-            (isOver, response.body) = (true, String(decoding: body, as: UTF8.self))
+            isOver = true
+            response.body = String(decoding: body, as: UTF8.self)
             response.bytes = body
             connection.finish()
             if connection.isReusable, response.header("Connection") == nil, trouble.breaksInResponse == nil,

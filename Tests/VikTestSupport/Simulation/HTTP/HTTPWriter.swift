@@ -55,7 +55,8 @@ final class HTTPWriter {
     private func makeWrite(_ tag: String) -> Write {
         let padding = workload.chance(10) ? workload.profile.maxValueBytes : 40
         let value = tag + String(repeating: ".", count: Int(workload.draw(1...UInt64(padding))))
-        let (key, forward) = (anyKey(), "forward=\(workload.chance(60))")
+        let key = anyKey()
+        let forward = "forward=\(workload.chance(60))"
         let ttl = "\(workload.pick(1, 2, 3, 3_600))"
         switch workload.draw(0...10) {
         case 0, 1: return Write(HTTPCall("PUT", "/raw/\(key)?\(forward)", value), tag: tag)
@@ -109,8 +110,8 @@ final class HTTPWriter {
 
     private func check(_ response: SimulatedResponse, to write: Write, floor: LogIndex) {
         write.isAcknowledged = true
-        let grant = response.index("id").map { id in
-            workload.model.leaseOutcomes.first { $0.value == .granted(id: id) }?.key ?? id
+        let grant = response.leaseID.map { id in
+            workload.model.leaseOutcomes.first { $0.value == .granted(id: id) }?.key ?? LogIndex(id.rawValue)
         }
         let version = response.index("version") ?? grant ?? 0
         workload.acknowledged = max(workload.acknowledged, version)
@@ -243,7 +244,7 @@ final class BulkWriter {
         case .leases:
             workload.call(HTTPCall("POST", "/lease", #"{"ttl":1}"#, level: .lifetimes), at: workload.anyNode()) {
                 [self] in
-                write(from: first, fate, $0?.index("id").map { #","lease":\#($0)"# } ?? "")
+                write(from: first, fate, $0?.leaseID.map { #","lease":\#($0)"# } ?? "")
             }
         }
     }

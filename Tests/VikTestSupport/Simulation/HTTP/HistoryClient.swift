@@ -77,7 +77,8 @@ final class HistoryClient {
     }
 
     private func readState(at point: HistoryPoint) {
-        let (prefix, floor) = (workload.pick("w/", Self.ownPrefix), workload.acknowledged)
+        let prefix = workload.pick("w/", Self.ownPrefix)
+        let floor = workload.acknowledged
         let text =
             switch point {
             case .index(let index): "\(index)"

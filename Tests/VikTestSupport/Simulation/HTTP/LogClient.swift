@@ -18,7 +18,8 @@ final class LogClient {
 
     private func fetch() {
         let target = "/cluster/log?consistency=linearizable" + (position.map { "&after=\($0)" } ?? "")
-        let (call, floor) = (HTTPCall("GET", target, level: .archive), workload.acknowledged)
+        let call = HTTPCall("GET", target, level: .archive)
+        let floor = workload.acknowledged
         workload.call(call, at: workload.anyNode()) { [self] response in
             if response?.status == 410 { position = nil }
             guard let response, response.status == 200 else { return next() }

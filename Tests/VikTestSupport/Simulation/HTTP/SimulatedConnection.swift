@@ -62,7 +62,10 @@ final class SimulatedConnection: ChannelOutboundHandler {
     // MARK: The client's side
 
     func send(_ request: ByteBuffer, isStream: Bool, _ trouble: Trouble, receive: @escaping (ByteBuffer?) -> Void) {
-        (self.trouble, self.isStream, self.receive, receivedBytes) = (trouble, isStream, receive, 0)
+        self.trouble = trouble
+        self.isStream = isStream
+        self.receive = receive
+        receivedBytes = 0
         isSending = true
         var request = request
         if let count = trouble.breaksInRequest { request.moveWriterIndex(to: min(count, request.writerIndex)) }
@@ -160,7 +163,10 @@ final class SimulatedConnection: ChannelOutboundHandler {
         if isStream { gateway?.unsentStreamBytes -= unsentBytes }
         gateway?.remove(self)
         let abandoned = unsent
-        (gateway, channel, unsent, unsentBytes) = (nil, nil, [], 0)
+        gateway = nil
+        channel = nil
+        unsent = []
+        unsentBytes = 0
         context.close(promise: promise)
         for write in abandoned { write.promise?.fail(ChannelError.ioOnClosedChannel) }
         scheduleRead()
@@ -169,7 +175,9 @@ final class SimulatedConnection: ChannelOutboundHandler {
     /// The gateway's process has ended.
     func reset() {
         channel?.close(promise: nil)
-        (gateway, channel, kernel) = (nil, nil, ByteBuffer())
+        gateway = nil
+        channel = nil
+        kernel = ByteBuffer()
         scheduleRead()
     }
 
@@ -210,7 +218,8 @@ struct ResponseParser {
         if response == nil {
             guard let head = readLine(endingWith: "\r\n\r\n") else { return [] }
             let parsed = SimulatedResponse(head: head)
-            (response, isChunked) = (parsed, parsed.header("Transfer-Encoding") != nil)
+            response = parsed
+            isChunked = parsed.header("Transfer-Encoding") != nil
             left = parsed.header("Content-Length").flatMap { Int($0) } ?? 0
         }
         var body: [UInt8] = []
@@ -224,7 +233,8 @@ struct ResponseParser {
                 break
             }
             guard let size = readLine(endingWith: "\r\n").flatMap({ Int($0, radix: 16) }) else { break }
-            (left, isComplete) = (size + 2, size == 0)
+            left = size + 2
+            isComplete = size == 0
         }
         return body
     }
@@ -245,6 +255,7 @@ struct SimulatedResponse {
     var status: Int { Int(head.dropFirst(9).prefix(3)) ?? 0 }
 
     func header(_ name: String) -> String? { head.text(after: "\r\n\(name): ", upTo: "\r") }
+    var leaseID: LeaseID? { body.number("id").map(LeaseID.init(rawValue:)) }
     func index(_ field: String) -> LogIndex? { body.index(field) }
     func number(_ field: String) -> UInt64? { body.number(field) }
     func string(_ field: String) -> String? { body.string(field) }
@@ -258,7 +269,8 @@ extension String {
 
     /// The text between the first `start` and the next of the characters in `ends`, or the end.
     func text(after start: String, upTo ends: String) -> String? {
-        let (bytes, start) = (Array(utf8), Array(start.utf8))
+        let bytes = Array(utf8)
+        let start = Array(start.utf8)
         let found = bytes.indices.first { bytes[$0] == start[0] && bytes[$0...].starts(with: start) }
         return found.map {
             String(decoding: bytes[($0 + start.count)...].prefix { !ends.utf8.contains($0) }, as: UTF8.self)

@@ -129,12 +129,14 @@ private final class SimulatedService: KeyValueService {
     let violations = Mailbox<String>()
     let tokens: any TokenDirectory
     let cutoffs: any HistoryCutoffSource
+    let gatewayMetrics: GatewayMetrics = GatewayMetrics()
     private let board: StatusBoard
     private let random: Mutex<SplitMix64>
 
     init(board: StatusBoard, engine: Engine, seed: UInt64) {
         self.board = board
-        (tokens, cutoffs) = (engine.tokens, engine.cutoffs)
+        tokens = engine.tokens
+        cutoffs = engine.cutoffs
         random = Mutex(SplitMix64(seed: seed))
     }
 
@@ -152,7 +154,7 @@ private final class SimulatedService: KeyValueService {
             }
             caller.sink.deliver(replies)
         }
-        inputs.append(.read(query, options, Caller(sink, token: caller.token)))
+        inputs.append(.read(query, options, Caller(sink, requestID: caller.requestID)))
     }
 
     func administer(
@@ -167,7 +169,6 @@ private final class SimulatedService: KeyValueService {
 
     func backUp(_ step: BackupStep, for caller: Caller<BackupOutcome>) { inputs.append(.backUp(step, caller)) }
     func abandonBackup(_ id: UInt64) { inputs.append(.abandonBackup(id)) }
-    func observeAnswers(_ count: Int, nanoseconds: UInt64) {}
     var status: NodeStatus { board.status }
     var counters: NodeCounters { board.counters }
     var metrics: NodeMetrics { board.metrics }

@@ -27,7 +27,7 @@ final class TimelinessCheck {
     private var checkedIndex: LogIndex = 0
     /// One key of each entry, with its version.
     private var keys: [(key: [UInt8], version: LogIndex, Promise)] = []
-    private var leases: [LogIndex: Promise] = [:]
+    private var leases: [LeaseID: Promise] = [:]
 
     init(_ workload: HTTPWorkload) {
         self.workload = workload
@@ -81,8 +81,8 @@ final class TimelinessCheck {
     }
 
     private func notePromises(ofEntry index: LogIndex) {
-        func promise(in milliseconds: UInt64) -> Promise {
-            Promise(deadline: available + milliseconds * 1_010, allowance: allowance)
+        func promise(in ttl: ClusterDuration) -> Promise {
+            Promise(deadline: available + ttl.milliseconds * 1_010, allowance: allowance)
         }
         guard let entry = simulation.oracle.committedEntry(at: index) else { return }
         if entry.kind == .transaction,
@@ -97,9 +97,9 @@ final class TimelinessCheck {
             keys.append((key, version, promise(in: ttl)))
         }
         guard entry.kind == .lease else { return }
-        var renewed = [index]
+        var renewed = [LeaseID(grantedAt: index)]
         if case .renew(let ids)? = try? LeaseCommand(from: entry.payload) { renewed = ids }
-        for id in renewed { leases[id] = workload.model.newest.leases[id].map { promise(in: $0.milliseconds) } }
+        for id in renewed { leases[id] = workload.model.newest.leases[id].map { promise(in: $0.ttl) } }
     }
 }
 
@@ -111,7 +111,7 @@ final class LeaseHolder {
 
     private let number: Int
     private unowned let workload: HTTPWorkload
-    private var lease: LogIndex = 0
+    private var lease: LeaseID = 0
     /// Whether every request since the last renewal was answered, by a node that never paused.
     private var isUndisturbed = true
 
@@ -126,8 +126,9 @@ final class LeaseHolder {
         workload.after(0...300_000) { [self] in
             let grant = HTTPCall("POST", "/lease", #"{"ttl":2}"#, level: .lifetimes)
             workload.call(grant, at: workload.anyNode()) { [self] response in
-                guard response?.status == 200, let id = response?.index("id") else { return acquire() }
-                (lease, isUndisturbed) = (id, false)
+                guard response?.status == 200, let id = response?.leaseID else { return acquire() }
+                lease = id
+                isUndisturbed = false
                 let attach = HTTPCall("PUT", "/raw/lock/\(number)?lease=\(id)", "held", level: .lifetimes)
                 workload.call(attach, at: workload.anyNode()) { [self] _ in renew() }
             }
@@ -138,7 +139,8 @@ final class LeaseHolder {
         var call = HTTPCall("POST", "/lease/renew", #"{"ids":[\#(lease)]}"#, level: .lifetimes)
         call.mayBreak = false
         let node = workload.anyNode()
-        let (pauses, term) = (node.isPaused ? -1 : node.pauseCount, simulation.oracle.committed.last?.term)
+        let pauses = node.isPaused ? -1 : node.pauseCount
+        let term = simulation.oracle.committed.last?.term
         var isPending = true
         workload.call(call, at: node) { [self] response in
             isPending = false

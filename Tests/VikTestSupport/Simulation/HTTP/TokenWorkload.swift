@@ -11,7 +11,9 @@ final class TokenWorkload {
         var isOpen = false
 
         init(_ token: String?, _ prefix: String, _ connection: SimulatedConnection) {
-            (self.token, self.prefix, self.connection) = (token, prefix, connection)
+            self.token = token
+            self.prefix = prefix
+            self.connection = connection
         }
     }
 
@@ -25,7 +27,7 @@ final class TokenWorkload {
     private var issued: [String] = []
     /// The token of each write, by its value.
     private var writers: [String: String?] = [:]
-    private var leases: [LogIndex] = []
+    private var leases: [LeaseID] = []
     private var watches: [Int: Watch] = [:]
 
     init?(_ workload: HTTPWorkload) {
@@ -67,7 +69,8 @@ final class TokenWorkload {
     private func nextChange() -> HTTPCall {
         let name = Self.names.randomElement(using: &simulation.random)!
         let rights = Self.prefixes.flatMap { ["read:" + $0, "write:" + $0] }.filter { _ in workload.chance(75) }
-        let (path, access) = ("/auth/tokens/" + name, workload.model.newest.access)
+        let path = "/auth/tokens/" + name
+        let access = workload.model.newest.access
         if workload.chance(access.mode == .enforce ? 8 : 50) {
             return HTTPCall(
                 "PUT", "/auth/mode",
@@ -90,7 +93,8 @@ final class TokenWorkload {
 
     private func request() {
         workload.after(0...30_000) { [self] in
-            let (token, prefix) = (anyToken(), Self.prefixes.randomElement(using: &simulation.random)!)
+            let token = anyToken()
+            let prefix = Self.prefixes.randomElement(using: &simulation.random)!
             switch workload.draw(0...9) {
             case 0..<5: write(prefix + "\(workload.draw(0...3))", token)
             case 5..<9: read(prefix, token)
@@ -116,7 +120,8 @@ final class TokenWorkload {
         let consistency = "consistency=" + workload.pick("linearizable", "stale")
         let target = workload.pick(
             "/kv/\((prefix + "0").base64.replacing("/", with: "%2F"))?", "/kv/range?prefix=\(prefix)&")
-        let (call, floor) = (HTTPCall("GET", target + consistency).withToken(token), workload.acknowledged)
+        let call = HTTPCall("GET", target + consistency).withToken(token)
+        let floor = workload.acknowledged
         workload.call(call, at: workload.anyNode()) { [self] response in
             checkDenial(response, to: call, since: floor) { $0.allows(token, toWrite: false, prefix) }
             if response?.status == 200, let index = response?.index("index") {
@@ -134,7 +139,7 @@ final class TokenWorkload {
             HTTPCall("DELETE", "/lease/\(lease)"))
         workload.call(call.withToken(token), at: workload.anyNode()) { [self] response in
             if response?.status == 403 { simulation.coverage[.forbiddenLeases] += 1 }
-            if response?.status == 200, let id = response?.index("id") { leases.append(id) }
+            if response?.status == 200, let id = response?.leaseID { leases.append(id) }
             request()
         }
     }
@@ -148,7 +153,8 @@ final class TokenWorkload {
             let current = Watch(anyToken(), prefix, connection)
             watches[number] = current
             let call = HTTPCall("GET", "/kv/watch?prefix=\(prefix)" + workload.pick("", "&initial=true"))
-            var (parser, rest) = (ResponseParser(), [UInt8]())
+            var parser = ResponseParser()
+            var rest = [UInt8]()
             connection.send(call.withToken(current.token).encoded(for: node), isStream: true, .init()) {
                 [unowned self, unowned current] bytes in
                 if let bytes { rest += parser.parse(bytes) }

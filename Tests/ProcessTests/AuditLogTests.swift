@@ -31,15 +31,15 @@ extension ProcessTests {
             let put = try node.client().request("PUT", "/kv/\("key".pathKey)", body: #"{"value":"eA=="}"#)
             #expect(put.status == 200, "\(put.text)")
             let page = TestClient(port: node.apiPort)
-            let refused = page.request("POST", "/cluster/leader", headers: ["Origin: http://evil.example"])
-            #expect(refused?.status == 403)
+            let rejected = page.request("POST", "/cluster/leader", headers: ["Origin: http://evil.example"])
+            #expect(rejected?.status == 403)
             let added = try node.administer(
                 "POST", "members", #"{"node_id":"node2","address":"127.0.0.1:\#(Ports.take())","voter":false}"#)
             #expect(added.status == 200, "\(added.text)")
 
             // The audit log is complete once the node has exited.
             node.signal(SIGTERM)
-            #expect(try node.waitForExit(within: 15) == .code(0), "\(node.log)")
+            #expect(try node.waitForExit() == .code(0), "\(node.log)")
             let lines = try TextFile.read(path).split(separator: "\n").map {
                 try JSONDecoder().decode(Line.self, from: Data($0.utf8)).summary
             }
@@ -61,7 +61,7 @@ extension ProcessTests {
                 [
                     "-addr", "127.0.0.1:\(Ports.take())", "-wal-path", directory.path + "/wal", "-sstable-dir",
                     directory.path + "/tables",
-                ] + flags, within: 10)
+                ] + flags)
             #expect(run.exit == .code(64) && run.errors.contains(named), "\(run.errors)")
         }
     }

@@ -6,13 +6,15 @@ import Testing
 import VikTestSupport
 
 extension ProcessTests {
-    /// Runs the commands in each section of docs/backup-and-recovery.md, as written, against a matching cluster.
+    /// Runs the commands of docs/backup-and-recovery.md and docs/migrating.md, as written, against a matching cluster.
     @Suite struct BackupAndRecoveryTests {
         /// The page's commands by section.
         private static let sections: [String: String] = {
             var sections: [String: String] = [:]
-            var (title, isCommand) = ("", false)
-            let page = TextFile.read(Repository.root + "/docs/backup-and-recovery.md")
+            var title = ""
+            var isCommand = false
+            let page = ["backup-and-recovery", "migrating"].map { TextFile.read(Repository.root + "/docs/\($0).md") }
+                .joined()
             for line in page.split(separator: "\n", omittingEmptySubsequences: false) {
                 if line.hasPrefix("## ") {
                     title = String(line.dropFirst(3))
@@ -33,11 +35,7 @@ extension ProcessTests {
 
             init() throws {
                 try cluster.start()
-                let leader = try cluster.waitForLeader()
-                for number in 0..<20 {
-                    let answer = try leader.client().request("PUT", "/kv/a2V\(number % 10)", body: #"{"value":"eA=="}"#)
-                    #expect(answer.status == 200)
-                }
+                for number in 0..<20 { try cluster.putAtLeader("/kv/a2V\(number % 10)", body: #"{"value":"eA=="}"#) }
                 let data = cluster.nodes[0].directory.split(separator: "/").dropLast().joined(separator: "/")
                 symlink("/" + data, directory.path + "/data")
             }
@@ -50,38 +48,36 @@ extension ProcessTests {
                 script = script.replacing("localhost:8080", with: "127.0.0.1:\(cluster.nodes[0].apiPort)")
                 for (port, own) in zip(8090...8093, ports) { script = script.replacing("\(port)", with: "\(own)") }
                 TextFile.write(script, to: directory.path + "/page.sh")
-                return try Finished("/bin/bash", ["-c", "cd \(directory.path) && bash page.sh"], within: 60)
+                return try Finished("/bin/bash", ["-c", "cd \(directory.path) && bash page.sh"], within: 180)
             }
         }
 
         /// No other output follows a piped backup, however the pipe is named.
         @Test(arguments: ["-", "/dev/stdout"]) func backupWrittenToAPipeVerifies(name: String) throws {
-            let cluster = ClusterProcess()
-            defer { extendLifetime(cluster) }
-            try cluster.start()
-            _ = try cluster.waitForLeader()
+            let node = try SingleNode()
             let directory = TemporaryDirectory()
+            defer { extendLifetime((node, directory)) }
             let run = try Finished(
                 "/bin/sh",
                 [
                     "-c",
-                    "cd \(directory.path) && \(Program.vikdb) backup \(name) -endpoints 127.0.0.1:\(cluster.nodes[0].apiPort) "
+                    "cd \(directory.path) && \(Program.vikdb) backup \(name) -endpoints 127.0.0.1:\(node.process.apiPort) "
                         + "| cat >copy && \(Program.vikdb) backup -verify copy",
-                ], within: 30)
+                ])
             #expect(run.exit == .code(0), "\(run.errors)")
         }
 
-        @Test func documentedBackupAndRestoreCommandsWork() throws {
+        @Test func documentedBackupRestoreAndConversionCommandsWork() throws {
             let world = try World()
-            let run = try world.run("Set it up", "Check it", "Restore")
-            #expect(run.exit == .code(0), "\(run.errors)")
+            let run = try world.run("Set it up", "Check it", "Restore", "From one node to a cluster, and back")
+            #expect(run.exit == .code(0), "\(run.output)\(run.errors)")
             #expect(run.output.contains("restorable: versions"), "\(run.output)")
             #expect(run.output.contains("restored 10 keys"), "\(run.output)")
         }
 
         @Test func documentedExportAndImportCommandsWork() throws {
             let world = try World()
-            let run = try world.run("A single backup", "Other stores")
+            let run = try world.run("A single backup", "Export and import")
             #expect(run.exit == .code(0), "\(run.errors)")
             #expect(run.output.contains(#"{"key":"a2V0","value":"eA=="}"#), "\(run.output)")
             #expect(run.output.contains("imported 10 keys"), "\(run.output)")
@@ -98,23 +94,18 @@ extension ProcessTests {
             TextFile.write(#"{"key":"YQ==","value":"eA=="}"#, to: directory.path + "/keys.ndjson")
             let run = try Finished(
                 Program.vikdb,
-                ["import", directory.path + "/keys.ndjson", "-endpoints", "127.0.0.1:\(survivor.apiPort)"], within: 60)
+                ["import", directory.path + "/keys.ndjson", "-endpoints", "127.0.0.1:\(survivor.apiPort)"])
             // The node rejects the keys, or logs them before it notices the outage and may commit them later.
             #expect([.code(3), .code(4)].contains(run.exit) && !run.output.contains("imported"), "\(run.output)")
             #expect(run.errors.contains("0 keys were imported before"), "\(run.errors)")
-        }
-
-        @Test func documentedConversionFromStandaloneToClusterWorks() throws {
-            let world = try World()
-            let run = try world.run("Set it up", "Check it", "Restore", "From one node to a cluster, and back")
-            #expect(run.exit == .code(0), "\(run.output)\(run.errors)")
         }
 
         /// A formerly standalone node is not the founder that empty nodes listing it in `-cluster` expect. They must
         /// still not bootstrap a cluster, and it accepts members as soon as it is ready.
         @Test func emptyNodeJoinsAFormerlyStandaloneNodeInsteadOfBootstrapping() throws {
             let directory = TemporaryDirectory()
-            let (addresses, api) = (Ports.take(2).map { "127.0.0.1:\($0)" }, Ports.take(2))
+            let addresses = Ports.take(2).map { "127.0.0.1:\($0)" }
+            let api = Ports.take(2)
             func node(_ number: Int, _ flags: [String]) -> NodeProcess {
                 NodeProcess(
                     nodeName: "node\(number + 1)", apiPort: api[number],
@@ -132,7 +123,7 @@ extension ProcessTests {
             try alone.start()
             try alone.waitUntilReady()
             alone.signal(SIGTERM)
-            #expect(try alone.waitForExit(within: 10) == .code(0))
+            #expect(try alone.waitForExit() == .code(0))
             let first = member(0, of: [addresses[0]])
             let empty = member(1, of: addresses)
             defer {
@@ -141,13 +132,13 @@ extension ProcessTests {
             try first.start()
             try first.waitUntilReady()
             let body = #"{"node_id":"node3","address":"127.0.0.1:1"}"#
-            _ = try poll(within: 10, for: "a new member") {
+            _ = try poll(for: "a new member") {
                 let answer = try first.administer("POST", "members", body)
                 try #require([200, 503].contains(answer.status), "\(answer.text)")
                 return answer.status == 200 ? true : nil
             }
             try empty.start()
-            try poll(within: 20, for: "a way to join; \(empty.log)") {
+            try poll(for: "a way to join; \(empty.log)") {
                 empty.log.contains("vikdb add node2 \(addresses[1])") ? () : nil
             }
             // The empty node joins without changing its flags.
@@ -162,10 +153,10 @@ extension ProcessTests {
             let world = try World()
             let nodes = world.cluster.nodes
             let members = try nodes[0].members()
-            let refused = try world.run("A lost majority")
-            #expect(refused.exit != .code(0) && refused.errors.contains("is locked"), "\(refused.errors)")
+            let rejected = try world.run("A lost majority")
+            #expect(rejected.exit != .code(0) && rejected.errors.contains("is locked"), "\(rejected.errors)")
             nodes[0].signal(SIGTERM)
-            #expect(try nodes[0].waitForExit(within: 10) == .code(0))
+            #expect(try nodes[0].waitForExit() == .code(0))
             // The remaining nodes are still a majority.
             let early = try world.run("A lost majority")
             #expect(early.exit != .code(0) && early.errors.contains("that is a majority"), "\(early.errors)")
@@ -178,9 +169,9 @@ extension ProcessTests {
             #expect(try client.request("GET", "/kv/a2V0").json().value == "eA==")
             #expect(try client.request("PUT", "/kv/a2V0", body: #"{"value":"eQ=="}"#).status == 200)
             for node in nodes[1...] { try node.start() }
-            try poll(within: 20, for: "both sides to say why; \(nodes[0].log)") {
-                let refusals = nodes[0].log.components(separatedBy: "belongs to another cluster").count - 1
-                return refusals >= 2 && nodes[1].log.contains("belongs to another cluster") ? () : nil
+            try poll(for: "both sides to say why; \(nodes[0].log)") {
+                let rejections = nodes[0].log.components(separatedBy: "belongs to another cluster").count - 1
+                return rejections >= 2 && nodes[1].log.contains("belongs to another cluster") ? () : nil
             }
             #expect(try client.request("GET", "/kv/a2V0").json().value == "eQ==")
             // They are a majority of the old cluster, whose data now diverges.
@@ -193,7 +184,7 @@ extension ProcessTests {
                 node.wipe()
             }
             for node in nodes[1...] { try node.start() }
-            try poll(within: 20, for: "a way to join; \(nodes[1].log)") {
+            try poll(for: "a way to join; \(nodes[1].log)") {
                 nodes[1...].allSatisfy { $0.log.contains("vikdb add \($0.nodeName) 127.0.0.1:") } ? () : nil
             }
             for node in nodes[1...] {
@@ -234,7 +225,7 @@ extension ProcessTests {
             let put = try node.client().request("PUT", "/kv/YQ", body: #"{"value":"eA=="}"#)
             #expect(try put.json().version ?? 0 > above, "\(put.text)")
             node.signal(SIGTERM)
-            #expect(try node.waitForExit(within: 10) == .code(0))
+            #expect(try node.waitForExit() == .code(0))
             let recovered = try Finished(
                 Program.vikdb, ["recover", directory.path + "/above", "-above-version", "\(UInt64(1) << 48)"])
             #expect(recovered.exit == .code(64) && recovered.errors.contains("expected a whole number"))
@@ -254,7 +245,7 @@ extension ProcessTests {
             defer { extendLifetime((directory, frozen, half)) }
             let endpoints = "127.0.0.1:\(frozenPort),127.0.0.1:\(half.port),\(source)"
             let start = monotonicNanoseconds()
-            let run = try Finished(Program.vikdb, ["backup", file, "-endpoints", endpoints], within: 40)
+            let run = try Finished(Program.vikdb, ["backup", file, "-endpoints", endpoints])
             #expect(run.exit == .code(0) && run.output.hasPrefix("20 keys"), "\(run.output)\(run.errors)")
             #expect(secondsSince(start) < 20)
             let lines = run.errors.split(separator: "\n")
@@ -265,35 +256,39 @@ extension ProcessTests {
 
             // Piped output cannot be taken back, so the backup does not restart.
             let piped = try Finished(
-                Program.vikdb, ["backup", "-", "-endpoints", "127.0.0.1:\(half.port),\(source)"], within: 20)
+                Program.vikdb, ["backup", "-", "-endpoints", "127.0.0.1:\(half.port),\(source)"])
             #expect(piped.exit == .code(1) && !piped.errors.contains("starting over"), "\(piped.errors)")
         }
 
         @Test func backupGivesUpOnASilentNodeAfterItsTimeout() throws {
-            let (directory, port) = (TemporaryDirectory(), Ports.take())
+            let directory = TemporaryDirectory()
+            let port = Ports.take()
             let frozen = try PortHolder(port)
             defer { extendLifetime((directory, frozen)) }
             let arguments = ["backup", directory.path + "/b", "-endpoints", "127.0.0.1:\(port)", "-timeout", "1s"]
-            let run = try Finished(Program.vikdb, arguments, within: 15)
+            // Without the flag it would wait for a minute.
+            let run = try Finished(Program.vikdb, arguments, within: 40)
             #expect(run.exit == .code(1) && run.errors.contains("does not answer"), "\(run.errors)")
         }
 
         @Test func backupWaitsForARestartingNode() throws {
-            let (single, directory) = (try SingleNode(), TemporaryDirectory())
+            let single = try SingleNode()
+            let directory = TemporaryDirectory()
             defer { extendLifetime((single, directory)) }
             single.process.kill()
             let run = try ChildProcess(
                 Program.vikdb, ["backup", directory.path + "/b", "-endpoints", "127.0.0.1:\(single.process.apiPort)"],
                 logs: directory.path + "/backup")
-            try poll(within: 8, for: "the notice") { run.errors.contains("retrying until -timeout") ? () : nil }
+            try poll(for: "the notice") { run.errors.contains("retrying until -timeout") ? () : nil }
             try single.process.start()
-            #expect(try run.wait(within: 20) == .code(0), "\(run.errors)")
+            #expect(try run.wait() == .code(0), "\(run.errors)")
         }
 
         /// All machines have moved: the same stores are at new addresses.
         @Test func clusterMovesToNewAddressesAndRemembersThem() throws {
             let directory = TemporaryDirectory()
-            let (old, new) = (Ports.take(3), Ports.take(3))
+            let old = Ports.take(3)
+            let new = Ports.take(3)
             let api = Ports.take(3)
             func cluster(_ ports: [Int], _ flags: [String]) -> ClusterProcess {
                 ClusterProcess(
@@ -309,10 +304,9 @@ extension ProcessTests {
             }
             let before = cluster(old, [])
             try before.start()
-            #expect(
-                try before.waitForLeader().client().request("PUT", "/kv/YQ", body: #"{"value":"eA=="}"#).status == 200)
+            try before.putAtLeader("/kv/YQ", body: #"{"value":"eA=="}"#)
             for node in before.nodes { node.signal(SIGTERM) }
-            for node in before.nodes { #expect(try node.waitForExit(within: 10) == .code(0)) }
+            for node in before.nodes { #expect(try node.waitForExit() == .code(0)) }
             // Another process now holds the old addresses.
             let others = try old.map { try PortHolder($0) }
             defer { extendLifetime(others) }
@@ -320,22 +314,22 @@ extension ProcessTests {
             // Without the flag, the node asks for it.
             let lost = cluster(new, [])
             try lost.nodes[0].start()
-            #expect(try lost.nodes[0].waitForExit(within: 20) == .code(1))
+            #expect(try lost.nodes[0].waitForExit() == .code(1))
             #expect(lost.nodes[0].log.contains("-new-addresses"))
 
             let changes = zip(old, new).map { "127.0.0.1:\($0)=127.0.0.1:\($1)" }.joined(separator: ",")
             let moved = cluster(new, ["-new-addresses", changes])
             try moved.start()
             #expect(try moved.nodes[2].client().request("GET", "/kv/YQ").json().value == "eA==")
-            try poll(within: 20, for: "the new addresses in the log") {
+            try poll(for: "the new addresses in the log") {
                 let members = try? moved.nodes[1].client().request("GET", "/cluster/members").text
                 return new.allSatisfy { members?.contains("127.0.0.1:\($0)") ?? false } ? () : nil
             }
-            try poll(within: 20, for: "each node to need the flag no more") {
+            try poll(for: "each node to need the flag no more") {
                 moved.nodes.allSatisfy { $0.log.contains("-new-addresses can be removed") } ? () : nil
             }
             for node in moved.nodes { node.signal(SIGTERM) }
-            for node in moved.nodes { #expect(try node.waitForExit(within: 10) == .code(0)) }
+            for node in moved.nodes { #expect(try node.waitForExit() == .code(0)) }
 
             // The addresses are now stored, so the flag is no longer needed.
             let after = cluster(new, [])

@@ -43,7 +43,7 @@ extension ProcessTests {
             let json = directory.path + "/report.json"
             let run = try Finished(
                 Program.vikbench,
-                ["--nodes", "3", "--ops", "2000", "--dir", directory.path, "--json", json], within: 60)
+                ["--nodes", "3", "--ops", "2000", "--dir", directory.path, "--json", json])
             #expect(run.exit == .code(0), "\(run.errors)")
             #expect(run.output.contains("commits/s"))
             #expect(run.output.contains("verified: all"))
@@ -56,16 +56,22 @@ extension ProcessTests {
         @Test func severalClientCountsAreMeasuredAndComparedInOneRun() throws {
             let directory = TemporaryDirectory()
             defer { extendLifetime(directory) }
-            let (json, page, scratch) = ("/report.json", "/report.html", "/<b>&")
+            let json = "/report.json"
+            let page = "/report.html"
+            let scratch = "/<b>&"
             mkdir(directory.path + scratch, 0o700)
-            let flags = ["--ops", "500", "--runs", "2", "--dir", directory.path + scratch]
+            let puts: Int = Repetitions.choose(sample: 100, exhaustive: 500)
+            let flags = ["--ops", "\(puts)", "--runs", "2", "--dir", directory.path + scratch]
             let files = ["--json", directory.path + json, "--report", directory.path + page]
-            let run = try Finished(Program.vikbench, flags + ["--clients", "2,16"] + files, within: 60)
+            let run = try Finished(Program.vikbench, flags + ["--clients", "2,16"] + files)
             #expect(run.exit == .code(0), "\(run.errors)")
             #expect(run.output.contains(/\nclients +2 +16\ncommits\/s +[\d,]+ +[\d,]+\n/))
             let series = try #require(try Figures(json: directory.path + json).series)
             #expect(series.map(\.clients) == [2, 16])
-            #expect(series.allSatisfy { $0.commitsPerSecond > 0 && $0.runs.map(\.acknowledged) == [500, 500] })
+            for one in series {
+                #expect(one.commitsPerSecond > 0)
+                #expect(one.runs.map(\.acknowledged) == [puts, puts])
+            }
 
             let text = TextFile.read(directory.path + page)
             #expect(text.hasPrefix("<!doctype html>") && text.contains("<polyline") && text.contains("16 clients"))
@@ -73,11 +79,11 @@ extension ProcessTests {
             #expect(!text.contains("://") && !text.contains("<script") && !text.contains("url("))
 
             let comparison = ["--compare", directory.path + json]
-            let later = try Finished(Program.vikbench, flags + ["--clients", "16"] + comparison, within: 60)
+            let later = try Finished(Program.vikbench, flags + ["--clients", "16"] + comparison)
             #expect(later.exit == .code(0), "\(later.errors)")
             #expect(later.output.contains(/\n16 clients +before +now +ratio +clear\ncommits\/s .* (yes|no)\n/))
             let other = try Finished(
-                Program.vikbench, flags + ["--clients", "8", "--value-size", "9"] + comparison, within: 10)
+                Program.vikbench, flags + ["--clients", "8", "--value-size", "9"] + comparison)
             #expect(other.exit == .code(1))
             #expect(other.errors.contains("values was 256 B and is 9 B, the number of clients was 2, 16 and is 8"))
         }
@@ -104,8 +110,10 @@ extension ProcessTests {
             #expect(try FileManager.default.contentsOfDirectory(atPath: directory.path) == ["report.json"])
         }
 
+        private static let startedNodes: [Int] = Repetitions.choose(sample: [2], exhaustive: [1, 2, 3])
+
         /// No node outlives the benchmark, even if the node is still starting or the benchmark cannot clean up.
-        @Test(arguments: [SIGINT, SIGKILL], 1...3)
+        @Test(arguments: [SIGINT, SIGKILL], startedNodes)
         func noNodeOutlivesTheBenchmark(_ signal: Int32, started: Int) throws {
             let directory = TemporaryDirectory()
             defer { extendLifetime(directory) }
@@ -114,13 +122,13 @@ extension ProcessTests {
             let run = try ChildProcess(
                 Program.vikbench, ["--processes", "--ops", "100000000", "--dir", directory.path],
                 logs: logs.path + "/run")
-            _ = try poll(within: 60, everyMilliseconds: 0, for: "nodes") {
+            _ = try poll(everyMilliseconds: 0, for: "nodes") {
                 nodes(in: directory.path) >= started ? true : nil
             }
             run.signal(signal)
-            let exit = try run.wait(within: 20)
+            let exit = try run.wait()
             #expect(exit == (signal == SIGINT ? .code(128 + SIGINT) : .signal(SIGKILL)))
-            _ = try poll(within: 10, for: "the nodes' end") { nodes(in: directory.path) == 0 ? true : nil }
+            _ = try poll(for: "the nodes' end") { nodes(in: directory.path) == 0 ? true : nil }
             // A node that was being spawned takes a moment to show its flags.
             usleep(200_000)
             #expect(nodes(in: directory.path) == 0)
@@ -145,7 +153,7 @@ extension ProcessTests {
             let json = directory.path + "/report.json"
             let run = try Finished(
                 Program.vikbench,
-                ["--nodes", "1", "--ops", "600", "--rate", "500", "--dir", directory.path, "--json", json], within: 60)
+                ["--nodes", "1", "--ops", "600", "--rate", "500", "--dir", directory.path, "--json", json])
             #expect(run.exit == .code(0), "\(run.errors)")
             #expect(run.output.contains("open loop of 500 puts/s"))
             let figures = try Figures(json: json)
@@ -158,7 +166,7 @@ extension ProcessTests {
 
         /// Benchmarks nodes that are already running, through their API.
         @Test func benchmarkDrivesARunningCluster() throws {
-            let cluster = ClusterProcess()
+            let cluster = ClusterProcess(flags: ClusterProcess.stableLeaderFlags)
             defer { extendLifetime(cluster) }
             try cluster.start()
             // List the leader last, so that the first puts are redirected. Redirects are not errors.
@@ -166,7 +174,7 @@ extension ProcessTests {
             let nodes = cluster.nodes.filter { $0 !== leader } + [leader]
             let targets = nodes.map { "http://\($0.host):\($0.apiPort)" }.joined(separator: ",")
             let run = try Finished(
-                Program.vikbench, ["--target", targets, "--ops", "1000", "--clients", "8", "--keys", "500"], within: 60)
+                Program.vikbench, ["--target", targets, "--ops", "1000", "--clients", "8", "--keys", "500"])
             #expect(run.exit == .code(0), "\(run.errors)")
             #expect(run.output.contains("verified: all"))
             #expect(!run.output.contains("failed puts"))
@@ -180,7 +188,7 @@ extension ProcessTests {
             (["--target", "http://localhost:1", "--processes"], "--target"),
         ])
         func invalidFlagIsAOneLineUsageError(_ flags: [String], _ named: String) throws {
-            let run = try Finished(Program.vikbench, flags, within: 10)
+            let run = try Finished(Program.vikbench, flags)
             #expect(run.exit == .code(64))
             #expect(run.errors.contains(named), "\(run.errors)")
             #expect(run.errors.split(separator: "\n").count == 1)

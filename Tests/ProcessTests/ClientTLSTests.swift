@@ -31,7 +31,7 @@ extension ProcessTests {
                     flags: self.flags(directory, certificate: certificate) + flags)
                 defer { node.kill() }
                 try node.start()
-                _ = try poll(within: 20, for: "an answer; the log:\n\(node.log)") {
+                _ = try poll(for: "an answer; the log:\n\(node.log)") {
                     try node.requireRunning()
                     return try curl(node.apiPort, "/readyz", ["--insecure"] + client).exit == .code(0) ? true : nil
                 }
@@ -72,10 +72,22 @@ extension ProcessTests {
             }
         }
 
+        /// Session tickets hold the client's certificate. With them, the first piece exceeds the socket's buffer limit.
+        @Test func largeFirstResponseArrivesWholeWithAClientCertificate() throws {
+            let client = ["--cert", Certificates.path("client.pem"), "--key", Certificates.path("client.key")]
+            try Self.serving(["-tls-client-ca-file", Certificates.path("authority.pem")], with: client) { port in
+                let value = String(repeating: "v", count: 70_000)
+                let put = try Self.curl(port, "/raw/a", Self.authority + client + ["-X", "PUT", "-d", value])
+                #expect(put.exit == .code(0), "\(put.errors)")
+                let get = try Self.curl(port, "/raw/a", Self.authority + client)
+                #expect(get.output.utf8.count == value.utf8.count, "\(get.errors)")
+            }
+        }
+
         @Test func redirectsAndTheBenchmarkStayEncrypted() throws {
             let keys = TemporaryDirectory()
             defer { extendLifetime(keys) }
-            let cluster = ClusterProcess(flags: Self.flags(keys.path))
+            let cluster = ClusterProcess(flags: Self.flags(keys.path) + ClusterProcess.stableLeaderFlags)
             defer { extendLifetime(cluster) }
             for node in cluster.nodes { try node.start() }
             func status(_ node: NodeProcess) throws -> AnswerBody? {
@@ -83,12 +95,12 @@ extension ProcessTests {
                 return answer.exit == .code(0)
                     ? try HTTPAnswer(status: 200, body: Array(answer.output.utf8)).json() : nil
             }
-            let leader = try poll(within: 30, for: "a leader") {
+            let leader = try poll(for: "a leader") {
                 try cluster.nodes.first { try status($0)?.isLeader == true }
             }
             let follower = cluster.nodes.first { $0 !== leader }!
             let url = "https://127.0.0.1:\(leader.apiPort)"
-            let told = try poll(within: 10, for: "the leader's address") { try status(follower)?.leaderUrl }
+            let told = try poll(for: "the leader's address") { try status(follower)?.leaderUrl }
             #expect(told == url)
             let put = ["-X", "PUT", "-H", "Content-Type: application/json", "-d", #"{"value":"eA=="}"#]
             let redirect = try Self.curl(follower.apiPort, "/kv/YQ", Self.authority + put + ["-i"])
@@ -101,7 +113,7 @@ extension ProcessTests {
                 [
                     "--target", targets, "--tls-ca-file", Certificates.path("authority.pem"), "--ops", "500",
                     "--clients", "8", "--keys", "200",
-                ], within: 60)
+                ])
             #expect(run.exit == .code(0), "\(run.errors)")
             #expect(run.output.contains("verified: all"))
         }
@@ -128,7 +140,7 @@ extension ProcessTests {
                         flags + [
                             "-addr", "127.0.0.1:\(Ports.take())", "-wal-path", directory + "/wal", "-sstable-dir",
                             directory + "/tables",
-                        ], within: 10)
+                        ])
                     #expect(run.exit == .code(64), "\(flags)")
                     #expect(
                         run.errors.split(separator: "\n").count == 1 && run.errors.contains(mention), "\(run.errors)")

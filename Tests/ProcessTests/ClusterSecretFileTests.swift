@@ -7,20 +7,20 @@ extension ProcessTests {
     @Suite struct ClusterSecretFileTests {
         /// Creates a secret as `vikdb secret -help` describes.
         private func makeSecret(_ path: String) throws {
-            let run = try Finished("/bin/sh", ["-c", "umask 077; \(Program.vikdb) secret > \(path)"], within: 10)
+            let run = try Finished("/bin/sh", ["-c", "umask 077; \(Program.vikdb) secret > \(path)"])
             #expect(run.exit == .code(0) && run.errors.isEmpty)
         }
 
         @Test func secretCommandPrintsANewRandomSecret() throws {
-            let runs = try (0..<2).map { _ in try Finished(Program.vikdb, ["secret"], within: 10) }
+            let runs = try (0..<2).map { _ in try Finished(Program.vikdb, ["secret"]) }
             for run in runs {
                 #expect(run.exit == .code(0) && run.errors.isEmpty)
                 #expect(run.output.wholeMatch(of: /[A-Za-z0-9+\/]{43}=\n/) != nil)
             }
             #expect(runs[0].output != runs[1].output)
-            let help = try Finished(Program.vikdb, ["secret", "-help"], within: 10)
+            let help = try Finished(Program.vikdb, ["secret", "-help"])
             #expect(help.output.contains("umask 077; vikdb secret > cluster.secret"))
-            let full = try Finished("/bin/sh", ["-c", "\(Program.vikdb) secret > /dev/full"], within: 10)
+            let full = try Finished("/bin/sh", ["-c", "\(Program.vikdb) secret > /dev/full"])
             #expect(full.exit == .code(1) && full.errors.hasPrefix("vikdb: standard output: "))
         }
 
@@ -38,14 +38,14 @@ extension ProcessTests {
             let path = directory.path + "/secret"
             let made = try Finished(
                 "/bin/sh",
-                ["-c", "cd \(directory.path); umask 077; vikdb() { \(Program.vikdb) \"$@\"; }; \(command)"], within: 10)
+                ["-c", "cd \(directory.path); umask 077; vikdb() { \(Program.vikdb) \"$@\"; }; \(command)"])
             #expect(made.exit == .code(0))
             let run = try Finished(
                 Program.vikdb,
                 [
                     "-node-id", "a", "-cluster", "localhost:\(Ports.take())", "-cluster-secret-file", path, "-wal-path",
                     directory.path + "/wal", "-sstable-dir", directory.path + "/tables",
-                ], within: 10)
+                ])
             #expect(run.exit == .code(64))
             #expect(run.errors.hasPrefix("vikdb: -cluster-secret-file \(path): \(sentence)"), "\(run.errors)")
             #expect(run.errors.split(separator: "\n").count == 1)
@@ -61,9 +61,8 @@ extension ProcessTests {
             let cluster = ClusterProcess(flags: ["-cluster-secret-file", path])
             defer { extendLifetime(cluster) }
             try cluster.start()
+            try cluster.putAtLeader("/kv/YQ", body: #"{"value":"eA=="}"#)
             let leader = try cluster.waitForLeader()
-            let answer = try leader.client().request("PUT", "/kv/YQ", body: #"{"value":"eA=="}"#)
-            #expect(answer.status == 200)
             for node in cluster.nodes {
                 #expect(!node.log.contains("no -cluster-secret-file") && !node.log.contains(secret.dropLast()))
             }
@@ -73,7 +72,7 @@ extension ProcessTests {
             outsider.kill()
             try makeSecret(path)
             try outsider.start()
-            _ = try poll(within: 60, for: "words on both sides") {
+            _ = try poll(for: "words on both sides") {
                 outsider.log.contains("does not hold this node's secret")
                     && leader.log.contains("does not hold this node's secret") ? true : nil
             }
@@ -82,7 +81,7 @@ extension ProcessTests {
             outsider.kill()
             TextFile.write(secret, to: path)
             try outsider.start()
-            _ = try poll(within: 20, for: "a read at \(outsider.nodeName)") {
+            _ = try poll(for: "a read at \(outsider.nodeName)") {
                 (try? outsider.client(timeout: 2).request("GET", "/kv/YQ")).flatMap { $0.status == 200 ? true : nil }
             }
         }
@@ -91,7 +90,7 @@ extension ProcessTests {
             let cluster = ClusterProcess(nodes: 1)
             defer { extendLifetime(cluster) }
             try cluster.start()
-            let lines = try poll(within: 10, for: "the warning") {
+            let lines = try poll(for: "the warning") {
                 let lines = cluster.nodes[0].log.split(separator: "\n")
                 let warnings = lines.filter { $0.contains("no -cluster-secret-file") }
                 return warnings.isEmpty ? nil : warnings

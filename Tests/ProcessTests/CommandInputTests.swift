@@ -69,17 +69,17 @@ extension ProcessTests {
             #expect(waiter.ended == nil, "\(waiter.errors)")
             try node.process.start()
             try shell.run("vikdb put k v")
-            #expect(try waiter.wait(within: 30) == .code(0) && waiter.output == "v\n")
+            #expect(try waiter.wait() == .code(0) && waiter.output == "v\n")
         }
 
         @Test func terminatingAWatchTerminatesItsCommandsChildren() throws {
             try shell.run("vikdb put k v")
             let watcher = try shell.start(
-                "watch", #"exec vikdb watch k -initial -- sh -c 'sh -c "echo \$\$; exec sleep 30"; true'"#)
-            let job = try poll(within: 20, for: "the job") { pid_t(watcher.output.dropLast()) }
+                "watch", #"exec vikdb watch k -initial -- sh -c 'sh -c "echo \$\$; exec sleep 600"; true'"#)
+            let job = try poll(for: "the job") { pid_t(watcher.output.dropLast()) }
             defer { if ShellSession.isRunning(job) { kill(job, SIGKILL) } }
             watcher.signal(SIGTERM)
-            try poll(within: 10, for: "the end of the job") { ShellSession.isRunning(job) ? nil : () }
+            try poll(for: "the end of the job") { ShellSession.isRunning(job) ? nil : () }
         }
 
         @Test func scanExportAndDryRunSelectByPrefix() throws {

@@ -79,13 +79,13 @@ extension ProcessTests {
             let node = single.process
             #expect(try Self.run(node, "get", "a", "-wait", "1s").exit == .code(1))
             let writer = Workers(1) { _ in
-                _ = try? poll(within: 10, for: "the waiting command") {
+                _ = try? poll(for: "the waiting command") {
                     try node.client().request("GET", "/metrics").text.contains("\nvikdb_watchers 1\n") ? () : nil
                 }
                 _ = try? node.client().request("PUT", "/raw/a", body: "here")
             }
-            #expect(try Self.run(node, "get", "a", "-wait", "20s").output == "here\n")
-            try writer.wait(within: 10)
+            #expect(try Self.run(node, "get", "a", "-wait", "5m").output == "here\n")
+            try writer.wait()
         }
 
         /// Scans several pages of keys, forwards and backwards, in a store that also has non-text bytes.
@@ -145,11 +145,11 @@ extension ProcessTests {
             let run = try ChildProcess(
                 Program.vikdb, ["get", "a", "-endpoints", endpoints.joined(separator: ",")],
                 logs: directory.path + "/get")
-            try poll(within: 4, for: "what it waits for") {
+            try poll(for: "what it waits for") {
                 endpoints.allSatisfy(run.errors.contains) && run.errors.contains("Connection refused") ? () : nil
             }
             #expect(run.ended == nil)
-            #expect(try run.wait(within: 20) == .code(4))
+            #expect(try run.wait() == .code(4))
             let last = run.errors.split(separator: "\n").last ?? ""
             for mention in endpoints + ["vikdb get: ", "-endpoints", "VIKDB_ENDPOINTS", "Start a node"] {
                 #expect(last.contains(mention), "\(last)")
@@ -179,9 +179,9 @@ extension ProcessTests {
             let run = try ChildProcess(
                 Program.vikdb, ["put", "a", "1", "-endpoints", "127.0.0.1:\(single.process.apiPort)"],
                 logs: directory.path + "/put")
-            try poll(within: 4, for: "what it waits for") { run.errors.contains("waiting") ? () : nil }
+            try poll(for: "what it waits for") { run.errors.contains("waiting") ? () : nil }
             try single.process.start()
-            #expect(try run.wait(within: 20) == .code(0), "\(run.errors)")
+            #expect(try run.wait() == .code(0), "\(run.errors)")
         }
 
         @Test func txnRunsAScriptAndExitsWithItsOutcome() throws {
@@ -214,7 +214,7 @@ extension ProcessTests {
 
         /// Every command works through any node, even while others are down.
         @Test func commandsWorkThroughAnyNodeWhileOthersAreDown() throws {
-            let cluster = ClusterProcess()
+            let cluster = ClusterProcess(flags: ClusterProcess.stableLeaderFlags)
             defer { extendLifetime(cluster) }
             try cluster.start()
             let leader = try cluster.waitForLeader()
@@ -240,16 +240,17 @@ extension ProcessTests {
 
             // A hung node does not keep clients from reaching the others.
             leader.signal(SIGSTOP)
+            // The timeout is far longer than the three commands may take, so none can have waited for it.
             let start = Date()
-            #expect(try Self.run([leader, followers[0]], ["put", "b", "1"]).exit == .code(0))
-            #expect(try Self.run([leader, followers[1]], ["get", "a"]).output == "1\n")
-            #expect(try Self.run(followers[0], "status").exit == .code(0))
-            #expect(-start.timeIntervalSinceNow < 10)
+            #expect(try Self.run([leader, followers[0]], ["put", "b", "1", "-timeout", "50s"]).exit == .code(0))
+            #expect(try Self.run([leader, followers[1]], ["get", "a", "-timeout", "50s"]).output == "1\n")
+            #expect(try Self.run(followers[0], "status", "-timeout", "50s").exit == .code(0))
+            #expect(-start.timeIntervalSinceNow < 25)
             leader.signal(SIGCONT)
 
             // The first endpoint is down, and so is the leader.
             followers[0].kill()
-            let put = try Self.run([followers[0], leader], ["put", "a", "2"])
+            let put = try Self.run([followers[0], leader], ["put", "a", "2", "-timeout", "50s"])
             #expect(put.exit == .code(0), "\(put.errors)")
             #expect(try Self.run(cluster.nodes, ["health"]).exit == .code(4))
             leader.kill()

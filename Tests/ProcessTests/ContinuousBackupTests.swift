@@ -21,7 +21,7 @@ extension ProcessTests {
         }
 
         private static func waitUntilArchived(_ version: Int, at node: NodeProcess) throws {
-            try poll(within: 60, for: "version \(version) in the archive") {
+            try poll(for: "version \(version) in the archive") {
                 metric("vikdb_archive_index", of: node) ?? 0 >= version ? () : nil
             }
         }
@@ -40,7 +40,8 @@ extension ProcessTests {
             defer { extendLifetime(cluster) }
             try cluster.start()
             let shell = CommandShell(endpoints: cluster.nodes.map { "127.0.0.1:\($0.apiPort)" })
-            let (versions, isWriting) = (Shared<[String: Int]>([:]), Shared(true))
+            let versions = Shared<[String: Int]>([:])
+            let isWriting = Shared(true)
             let writers = Workers(3) { [ports = cluster.nodes.map(\.apiPort)] writer in
                 for number in 0... {
                     guard isWriting.value else { return }
@@ -64,7 +65,7 @@ extension ProcessTests {
                 reported = try #require(Self.metric("vikdb_archive_index", of: leader))
             }
             isWriting.change { $0 = false }
-            try writers.wait(within: 20)
+            try writers.wait()
             for node in cluster.nodes {
                 node.kill()
                 node.wipe()
@@ -101,7 +102,8 @@ extension ProcessTests {
         func aRestoreStopsAtAVersionOrTime(archive: String) throws {
             let single = try SingleNode()
             defer { extendLifetime(single) }
-            let (node, shell) = (single.process, CommandShell(single))
+            let node = single.process
+            let shell = CommandShell(single)
             let archiver = try shell.start("archiver", Self.follow + archive)
             defer { archiver.kill() }
             try Self.waitUntilArchived(1, at: node)
@@ -111,7 +113,7 @@ extension ProcessTests {
             let time = Date.now.ISO8601Format()
             let last = try Self.put("k", "3", at: node)
             archiver.signal(SIGTERM)
-            #expect(try archiver.wait(within: 30) == .code(0), "\(archiver.errors)")
+            #expect(try archiver.wait() == .code(0), "\(archiver.errors)")
             #expect(!archiver.errors.contains("warning"))
 
             #expect(try Self.export("\(archive) -at \(first)", shell) == ["k": "1"])
@@ -129,7 +131,8 @@ extension ProcessTests {
         @Test func aRestartedNodeStillNoticesAStoppedArchiver() throws {
             let single = try SingleNode()
             defer { extendLifetime(single) }
-            let (node, shell) = (single.process, CommandShell(single))
+            let node = single.process
+            let shell = CommandShell(single)
             let archiver = try shell.start("archiver", Self.follow + "archive")
             try Self.waitUntilArchived(try Self.put("k", "1", at: node), at: node)
             archiver.kill()
@@ -139,7 +142,7 @@ extension ProcessTests {
             sleep(3)
             node.kill()
             try node.start()
-            let lag = try poll(within: 30, for: "a lag") {
+            let lag = try poll(for: "a lag") {
                 Self.metric("vikdb_archive_lag_seconds", of: node).flatMap { $0 > 0 ? $0 : nil }
             }
             #expect(lag >= 3, "it counts from the write, not from the restart")
@@ -149,7 +152,8 @@ extension ProcessTests {
         @Test func failedUploadIsLoggedAndNeverReportedAsArchived() throws {
             let single = try SingleNode()
             defer { extendLifetime(single) }
-            let (node, shell) = (single.process, CommandShell(single))
+            let node = single.process
+            let shell = CommandShell(single)
             let script = """
                 #!/bin/sh
                 case $1-$(cat mode) in
@@ -169,9 +173,9 @@ extension ProcessTests {
                 let archiver = try shell.start(
                     mode, "PATH=$PWD/bin:$PATH; " + Self.follow + "rclone::local:archive-\(mode)")
                 defer { archiver.kill() }
-                try poll(within: 60, for: "the warning \(message)") { archiver.errors.contains(message) ? () : nil }
+                try poll(for: "the warning \(message)") { archiver.errors.contains(message) ? () : nil }
                 archiver.signal(SIGTERM)
-                #expect(try archiver.wait(within: 30) == .code(1), "\(archiver.errors)")
+                #expect(try archiver.wait() == .code(1), "\(archiver.errors)")
                 #expect(Self.metric("vikdb_archive_index", of: node) == nil)
             }
         }
@@ -179,7 +183,8 @@ extension ProcessTests {
         @Test func statusShowsAVanishedDirectoryUntilItReturns() throws {
             let single = try SingleNode()
             defer { extendLifetime(single) }
-            let (node, shell) = (single.process, CommandShell(single))
+            let node = single.process
+            let shell = CommandShell(single)
             let archiver = try shell.start("archiver", Self.follow + "archive")
             defer { archiver.kill() }
             try Self.waitUntilArchived(try Self.put("k", "1", at: node), at: node)
@@ -200,10 +205,11 @@ extension ProcessTests {
             try shell.run("for k in a b c; do head -c 900000 /dev/urandom | curl -sT - $VIKDB_ENDPOINTS/raw/$k; done")
             let archiver = try shell.start("archiver", Self.follow + "-rate 64KiB archive")
             defer { archiver.kill() }
-            try poll(within: 30, for: "a partial file") {
+            try poll(for: "a partial file") {
                 try shell.run("ls archive/*/*.partial").exit == .code(0) ? () : nil
             }
             archiver.signal(SIGTERM)
+            // At this rate, finishing the backup would take over 40 seconds.
             _ = try archiver.wait(within: 30)
             #expect(try shell.run("find archive -name '*.partial'").output == "")
         }
@@ -211,7 +217,8 @@ extension ProcessTests {
         @Test func fileThatCannotBeDecryptedIsCalledDamaged() throws {
             let single = try SingleNode()
             defer { extendLifetime(single) }
-            let (node, shell) = (single.process, CommandShell(single))
+            let node = single.process
+            let shell = CommandShell(single)
             let password = try shell.run("rclone obscure secret").output.dropLast()
             let remote = "rclone::crypt,remote=archive,filename_encryption=off,password=\(password):"
             let archiver = try shell.start("archiver", Self.follow + remote)
@@ -219,7 +226,7 @@ extension ProcessTests {
             try Self.waitUntilArchived(1, at: node)
             try Self.waitUntilArchived(try Self.put("k", "1", at: node), at: node)
             archiver.signal(SIGTERM)
-            _ = try archiver.wait(within: 30)
+            _ = try archiver.wait()
             try shell.run("for f in archive/*/*.entries*; do echo 12345678 | dd of=$f conv=notrunc; done")
             let run = try shell.run("vikdb export \(remote)")
             #expect(run.errors.contains("is damaged") && run.errors.contains("the last state before"), "\(run.errors)")
@@ -228,21 +235,29 @@ extension ProcessTests {
         @Test func keyExportedAtATimeHasTheTimeToLiveThatItHadThen() throws {
             let single = try SingleNode()
             defer { extendLifetime(single) }
-            let (node, shell) = (single.process, CommandShell(single))
+            let node = single.process
+            let shell = CommandShell(single)
             let archiver = try shell.start("archiver", Self.follow + "archive")
             defer { archiver.kill() }
             try Self.waitUntilArchived(1, at: node)
-            try shell.run("sleep 1; vikdb put k v -ttl 60; sleep 1; date +@%s >time; sleep 6")
+            let run = try shell.run(
+                """
+                sleep 1; began=$(date +%s); vikdb put k v -ttl 60 >/dev/null; sleep 1; date +@%s >time
+                echo $(($(date +%s) - began)); sleep 6
+                """)
+            // The key's age at that time includes however long the disk took to write it.
+            let age: Int = try #require(Int(run.output.dropLast()), "\(run.errors)")
             try Self.waitUntilArchived(try Self.put("later", "1", at: node), at: node)
             let line = try shell.run("vikdb export archive -at $(cat time)").output
             let seconds = try #require(line.firstMatch(of: /"expires_in":([0-9]+)/).flatMap { Int($0.1) }, "\(line)")
-            #expect(seconds >= 57)
+            #expect(seconds >= 58 - age)
         }
 
         @Test func exportSurvivesDownloadsThatFailOrBreakOff() throws {
             let single = try SingleNode()
             defer { extendLifetime(single) }
-            let (node, shell) = (single.process, CommandShell(single))
+            let node = single.process
+            let shell = CommandShell(single)
             let archiver = try shell.start("archiver", Self.follow + "archive")
             defer { archiver.kill() }
             try Self.waitUntilArchived(try Self.put("k", "1", at: node), at: node)

@@ -11,7 +11,7 @@ extension ProcessTests {
             case done
             /// The condition did not hold.
             case failed
-            case refused
+            case rejected
             case unknown
         }
 
@@ -29,7 +29,11 @@ extension ProcessTests {
 
             /// Returns nil if the request fails, and a nil value if the key does not exist.
             mutating func read(_ key: String) -> (value: String?, tag: String)? {
-                guard let answer = try? anyNode().request("GET", "/raw/" + key) else { return nil }
+                guard let answer = try? anyNode().request("GET", "/raw/" + key) else {
+                    // A dead node fails at once, and clients that spin would slow its restart.
+                    usleep(1_000)
+                    return nil
+                }
                 if answer.status == 404 { return (nil, "") }
                 return answer.status == 200 ? (answer.text, answer.headers["etag"] ?? "") : nil
             }
@@ -42,74 +46,72 @@ extension ProcessTests {
                     switch answer.status {
                     case 200: return (.done, answer)
                     case 412: return (.failed, answer)
-                    default: return (try answer.json().outcome == "not_applied" ? .refused : .unknown, answer)
+                    default: return (try answer.json().outcome == "not_applied" ? .rejected : .unknown, answer)
                     }
                 } catch HTTPClientError.notConnected {
-                    return (.refused, nil)
+                    return (.rejected, nil)
                 } catch {
                     return (.unknown, nil)
                 }
             }
         }
 
-        private static func killLeaders(
-            of cluster: ClusterProcess, until stop: StopFlag, counting kills: Shared<Int> = Shared(0)
-        ) throws {
-            while !stop.isSet {
-                usleep(1_500_000)
-                guard !stop.isSet else { break }
-                let leader = try cluster.waitForLeader()
-                leader.kill()
-                _ = try cluster.waitForLeader(among: cluster.nodes.filter { $0 !== leader })
-                try leader.start()
-                try leader.waitUntilServing()
-                kills.change { $0 += 1 }
+        /// Kills the leader, and restarts it once another node leads.
+        private static func replaceLeader(of cluster: ClusterProcess) throws {
+            let leader = try cluster.waitForLeader()
+            leader.kill()
+            _ = try cluster.waitForLeader(among: cluster.nodes.filter { $0 !== leader })
+            try leader.start()
+            try leader.waitUntilServing()
+        }
+
+        /// Waits until `counter` has grown by `amount`. Failures are paced by the clients' progress, not by the clock,
+        /// so that a slow machine does the same work as a fast one.
+        private static func waitForProgress(of counter: Shared<Int>, by amount: Int) throws {
+            let target = counter.value + amount
+            try poll(within: 3 * hangTimeout, everyMilliseconds: 1, for: "\(target) operations, not \(counter.value)") {
+                counter.value >= target ? () : nil
             }
         }
 
         /// All clients increment one counter with compare-and-set: no increment is lost or counted twice. Set
         /// `VIK_INCREMENTS=n` for a longer run.
         @Test func compareAndSetCounterLosesNoIncrementAcrossFailovers() throws {
-            let share = Repetitions.count("VIK_INCREMENTS", default: 4_000) / 16
+            let increments = Repetitions.count("VIK_INCREMENTS", sample: 600, exhaustive: 4_000)
+            let kills = max(2, increments / 500)
+            let share = increments / (kills + 1)
             let cluster = ClusterProcess()
             defer { extendLifetime(cluster) }
             try cluster.start()
-            let (done, unknown, lost, kills) = (Shared(0), Shared(0), Shared(0), Shared(0))
+            let done = Shared(0)
+            let unknown = Shared(0)
+            let lost = Shared(0)
             let stop = StopFlag()
+            defer { stop.raise() }
             let start = monotonicNanoseconds()
             let workers = Workers(16) { number in
                 var client = Client(cluster, seed: UInt64(number))
-                var left = share
-                // On a fast machine the share may be used up before any leader has failed.
-                while left > 0 || kills.value < 2, !stop.isSet {
+                while !stop.isSet {
                     guard let (value, tag) = client.read("counter") else { continue }
                     let next = (value.flatMap { Int($0) } ?? 0) + 1
                     let condition = value == nil ? "If-None-Match: *" : "If-Match: \(tag)"
                     switch client.write("PUT", "/raw/counter", "\(next)", headers: [condition]).0 {
-                    case .done:
-                        done.change { $0 += 1 }
-                        left -= 1
-                    case .unknown:
-                        unknown.change { $0 += 1 }
-                        left -= 1
+                    case .done: done.change { $0 += 1 }
+                    case .unknown: unknown.change { $0 += 1 }
                     case .failed: lost.change { $0 += 1 }
-                    case .refused: usleep(5_000)
+                    case .rejected: usleep(5_000)
                     }
                 }
             }
-            let killer = Workers(1) { _ in
-                do { try Self.killLeaders(of: cluster, until: stop, counting: kills) } catch { Issue.record(error) }
+            for _ in 0..<kills {
+                try Self.waitForProgress(of: done, by: share)
+                try Self.replaceLeader(of: cluster)
             }
-            defer {
-                // The killer may be about to start a node, which must not outlive the test.
-                stop.raise()
-                try? killer.wait(within: 60)
-            }
-            try workers.wait(within: Double(Repetitions.maxMinutes * 60 - 60))
+            try Self.waitForProgress(of: done, by: share)
             stop.raise()
-            try killer.wait(within: 60)
+            try workers.wait()
             var reader = Client(cluster, seed: 99)
-            let value = try poll(within: 20, for: "the counter") { reader.read("counter")?.value }
+            let value = try poll(for: "the counter") { reader.read("counter")?.value }
             let final = try #require(Int(value))
             print(
                 "\(done.value) increments in \(secondsSince(start)) s, \(unknown.value) of unknown outcome, \(lost.value) "
@@ -129,12 +131,13 @@ extension ProcessTests {
             let accounts = (0..<8).map { "account/\($0)" }
             var setup = Client(cluster, seed: 7)
             for account in accounts {
-                _ = try poll(within: 20, for: "an account") {
+                _ = try poll(for: "an account") {
                     if case .done = setup.write("PUT", "/raw/\(account)", "100").0 { true } else { nil }
                 }
             }
             let stop = StopFlag()
-            let (moved, read) = (Shared(0), Shared(0))
+            let moved = Shared(0)
+            let read = Shared(0)
             let movers = Workers(4) { number in
                 var client = Client(cluster, seed: UInt64(number))
                 while !stop.isSet {
@@ -187,18 +190,16 @@ extension ProcessTests {
                 }
             }
             defer { stop.raise() }
-            for _ in 0..<3 {
-                usleep(1_000_000)
-                let leader = try cluster.waitForLeader()
-                leader.kill()
-                _ = try cluster.waitForLeader(among: cluster.nodes.filter { $0 !== leader })
-                try leader.start()
+            for _ in 0..<Repetitions.choose(sample: 2, exhaustive: 3) {
+                try Self.waitForProgress(of: moved, by: Repetitions.choose(sample: 100, exhaustive: 300))
+                try Self.waitForProgress(of: read, by: 10)
+                try Self.replaceLeader(of: cluster)
             }
+            try Self.waitForProgress(of: read, by: 10)
             stop.raise()
-            try movers.wait(within: 30)
-            try readers.wait(within: 30)
+            try movers.wait()
+            try readers.wait()
             print("\(moved.value) transfers, \(read.value) sums")
-            #expect(moved.value > 0 && read.value > 0)
         }
 
         /// Returns nil if a request fails or the snapshot was lost with its node.
@@ -221,16 +222,20 @@ extension ProcessTests {
             defer { extendLifetime(cluster) }
             try cluster.start()
             var producer = Client(cluster, seed: 1)
-            let items = (0..<400).map { "queue/\(1_000 + $0)" }
+            let count: Int = Repetitions.choose(sample: 100, exhaustive: 400)
+            let items = (0..<count).map { "queue/\(1_000 + $0)" }
             for item in items {
-                _ = try poll(within: 20, for: "an item") {
+                _ = try poll(for: "an item") {
                     if case .done = producer.write("PUT", "/raw/\(item)", item).0 { true } else { nil }
                 }
             }
-            let (taken, unknown) = (Shared<[String]>([]), Shared<Set<String>>([]))
+            let taken = Shared<[String]>([])
+            let unknown = Shared<Set<String>>([])
+            let stop = StopFlag()
+            defer { stop.raise() }
             let workers = Workers(8) { number in
                 var client = Client(cluster, seed: UInt64(number))
-                while true {
+                while !stop.isSet {
                     guard
                         let answer = try? client.anyNode().request(
                             "GET", "/kv/range?prefix=queue/&limit=1&keys_only=true"),
@@ -241,15 +246,15 @@ extension ProcessTests {
                     switch client.write("DELETE", "/raw/\(item)", nil, headers: ["If-Match: \(found.tag)"]).0 {
                     case .done: taken.change { $0.append(value) }
                     case .unknown: unknown.change { _ = $0.insert(value) }
-                    case .failed, .refused: break
+                    case .failed, .rejected: break
                     }
                 }
             }
-            usleep(200_000)
+            try poll(everyMilliseconds: 1, for: "the first claims") { taken.value.count >= count / 10 ? () : nil }
             let leader = try cluster.waitForLeader()
             leader.kill()
             try leader.start()
-            try workers.wait(within: 60)
+            try workers.wait(within: 3 * hangTimeout)
             #expect(Set(taken.value).count == taken.value.count, "an item was handed out twice")
             #expect(Set(taken.value).union(unknown.value) == Set(items))
         }

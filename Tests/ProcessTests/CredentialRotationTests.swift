@@ -6,19 +6,20 @@ extension ProcessTests {
     /// Secrets and certificates that change while the nodes run.
     @Suite struct CredentialRotationTests {
         private static func vikdb(_ arguments: [String]) throws -> Finished {
-            let run = try Finished(Program.vikdb, arguments, within: 10)
+            let run = try Finished(Program.vikdb, arguments)
             try #require(run.exit == .code(0), "\(run.errors)")
             return run
         }
 
-        /// Follows the procedure in docs/operations.md, reloading with SIGHUP.
+        /// Follows the procedure in docs/security.md, reloading with SIGHUP.
         @Test func secretIsRotatedUnderLoadWithoutFailedRequests() throws {
             let directory = TemporaryDirectory()
             defer { extendLifetime(directory) }
             let path = directory.path + "/secret"
-            let (old, new) = (try Self.vikdb(["secret"]).output, try Self.vikdb(["secret"]).output)
+            let old = try Self.vikdb(["secret"]).output
+            let new = try Self.vikdb(["secret"]).output
             TextFile.write(old, to: path)
-            let cluster = ClusterProcess(flags: ["-cluster-secret-file", path])
+            let cluster = ClusterProcess(flags: ["-cluster-secret-file", path] + ClusterProcess.stableLeaderFlags)
             defer { extendLifetime(cluster) }
             try cluster.start()
             let load = RecordedLoad(cluster)
@@ -30,7 +31,7 @@ extension ProcessTests {
                 taken += 1
                 for node in cluster.nodes {
                     node.signal(SIGHUP)
-                    _ = try poll(within: 10, for: "the new file at \(node.nodeName)") {
+                    _ = try poll(for: "the new file at \(node.nodeName)") {
                         node.log.split(separator: "\n").count { $0.contains("reloaded a file") } >= taken
                             ? true : nil
                     }
@@ -47,7 +48,7 @@ extension ProcessTests {
             node.kill()
             TextFile.write(old, to: path)
             try node.start()
-            _ = try poll(within: 60, for: "a refusal") {
+            _ = try poll(for: "a refusal") {
                 node.log.contains("does not hold this node's secret") ? true : nil
             }
         }
@@ -74,12 +75,12 @@ extension ProcessTests {
                 return try Finished("/usr/bin/env", ["curl", "-sS", "--cacert", "\(root)/\(name)/ca.pem", url]).exit
                     == .code(0)
             }
-            _ = try poll(within: 20, for: "an answer; the log:\n\(node.log)") { try isTrusted(by: "old") ? true : nil }
+            _ = try poll(for: "an answer; the log:\n\(node.log)") { try isTrusted(by: "old") ? true : nil }
 
             // A certificate without its key is rejected, and the old pair stays in use.
             TextFile.write(TextFile.read("\(root)/new/127.0.0.1.pem"), to: root + "/api.pem")
             node.signal(SIGHUP)
-            _ = try poll(within: 10, for: "a complaint") {
+            _ = try poll(for: "a complaint") {
                 node.log.contains("their former contents stay in use: -tls-key-file") ? true : nil
             }
             #expect(try isTrusted(by: "old"))
@@ -88,11 +89,11 @@ extension ProcessTests {
             try #require(chmod(root, 0o777) == 0)
             use("new")
             node.signal(SIGHUP)
-            _ = try poll(within: 10, for: "another complaint") {
+            _ = try poll(for: "another complaint") {
                 node.log.contains("everybody can replace it") ? true : nil
             }
             try #require(chmod(root, 0o700) == 0)
-            _ = try poll(within: 30, for: "the new certificate") { try isTrusted(by: "new") ? true : nil }
+            _ = try poll(for: "the new certificate") { try isTrusted(by: "new") ? true : nil }
             #expect(try !isTrusted(by: "old"))
         }
 
@@ -120,18 +121,18 @@ extension ProcessTests {
                 use(source, as: "ca")
                 for node in cluster.nodes { node.signal(SIGHUP) }
                 for node in cluster.nodes {
-                    _ = try poll(within: 10, for: "a complaint") { node.log.contains(sentence) ? true : nil }
+                    _ = try poll(for: "a complaint") { node.log.contains(sentence) ? true : nil }
                 }
             }
             // Restarting one node shows that the others still accept it.
-            #expect(try node.client().request("PUT", "/kv/YQ", body: #"{"value":"eA=="}"#).status == 200)
+            try cluster.putAtLeader("/kv/YQ", body: #"{"value":"eA=="}"#)
             use("own/ca.pem", as: "ca")
             let follower = try #require(cluster.nodes.first { $0 !== node })
             follower.kill()
             try follower.start()
             try follower.waitUntilReady()
             follower.signal(SIGHUP)
-            _ = try poll(within: 10, for: "a word about nothing new") {
+            _ = try poll(for: "a word about nothing new") {
                 follower.log.contains("no secret or certificate file has changed") ? true : nil
             }
         }
@@ -141,16 +142,17 @@ extension ProcessTests {
             defer { extendLifetime(directory) }
             let certs = ["certs", "-dir", directory.path]
             _ = try Self.vikdb(certs + ["a"])
-            let (old, authority) = (TextFile.read(directory.path + "/a.key"), TextFile.read(directory.path + "/ca.pem"))
+            let old = TextFile.read(directory.path + "/a.key")
+            let authority = TextFile.read(directory.path + "/ca.pem")
             unlink(directory.path + "/a.key")
-            let refused = try Finished(Program.vikdb, certs + ["a"], within: 10)
-            #expect(refused.exit == .code(1) && refused.errors.contains("-renew replaces it"), "\(refused.errors)")
+            let rejected = try Finished(Program.vikdb, certs + ["a"])
+            #expect(rejected.exit == .code(1) && rejected.errors.contains("-renew replaces it"), "\(rejected.errors)")
             #expect(access(directory.path + "/a.key", F_OK) != 0)
             _ = try Self.vikdb(certs + ["-renew", "a"])
             #expect(TextFile.read(directory.path + "/a.key") != old)
             #expect(TextFile.read(directory.path + "/ca.pem") == authority)
             for name in ["ca", "1.2.3", String(repeating: "a", count: 64)] {
-                #expect(try Finished(Program.vikdb, certs + [name], within: 10).exit == .code(64), "\(name)")
+                #expect(try Finished(Program.vikdb, certs + [name]).exit == .code(64), "\(name)")
             }
         }
 
@@ -158,14 +160,15 @@ extension ProcessTests {
         @Test func anExpiredAuthorityIsRenewed() throws {
             let directory = TemporaryDirectory()
             defer { extendLifetime(directory) }
-            let (ca, certs) = (directory.path + "/ca", ["certs", "-dir", directory.path])
+            let ca = directory.path + "/ca"
+            let certs = ["certs", "-dir", directory.path]
             for kind in ["pem", "key"] {
                 TextFile.write(TextFile.read(Certificates.path("expired-authority.\(kind)")), to: "\(ca).\(kind)")
             }
-            let refused = try Finished(Program.vikdb, certs + ["a"], within: 10)
-            #expect(refused.exit == .code(1) && refused.output.isEmpty)
-            #expect(refused.errors.contains("it expired on 2021-01-01 00:00 UTC"), "\(refused.errors)")
-            #expect(refused.errors.contains("-renew-authority"))
+            let rejected = try Finished(Program.vikdb, certs + ["a"])
+            #expect(rejected.exit == .code(1) && rejected.output.isEmpty)
+            #expect(rejected.errors.contains("it expired on 2021-01-01 00:00 UTC"), "\(rejected.errors)")
+            #expect(rejected.errors.contains("-renew-authority"))
             #expect(access(directory.path + "/a.pem", F_OK) != 0)
 
             let renewed = try Self.vikdb(certs + ["-renew-authority", "-days", "3650", "a"])
@@ -174,7 +177,7 @@ extension ProcessTests {
             #expect(TextFile.read(ca + ".key") == TextFile.read(Certificates.path("expired-authority.key")))
             #expect(TextFile.read(ca + ".pem") != TextFile.read(Certificates.path("expired-authority.pem")))
             #expect(try Self.vikdb(certs + ["b"]).errors.isEmpty)
-            #expect(try Finished(Program.vikdb, certs, within: 10).exit == .code(64))
+            #expect(try Finished(Program.vikdb, certs).exit == .code(64))
         }
 
         /// Nodes and commands can trust only an intermediate CA, or a renewed CA alongside its old certificate.
@@ -200,11 +203,11 @@ extension ProcessTests {
             let put = try Finished(
                 Program.vikdb,
                 ["put", "-endpoints", endpoints, "-timeout", "60", "-tls-ca-file", intermediate] + own + ["a", "x"],
-                within: 70)
+                within: 2 * hangTimeout)
             #expect(put.exit == .code(0), "\(put.errors)\n\(cluster.nodes[0].log)")
 
             let wrong = try Finished(
-                Program.vikdb, ["get", "-endpoints", endpoints, "-tls-ca-file", path("key"), "a"], within: 10)
+                Program.vikdb, ["get", "-endpoints", endpoints, "-tls-ca-file", path("key"), "a"])
             #expect(wrong.exit == .code(64) && wrong.errors.contains("no certificate in PEM, only private key"))
         }
 
@@ -215,9 +218,9 @@ extension ProcessTests {
             let certs = directory.path + "/certs"
             let run = try Self.vikdb(["certs", "-days", "20", "-dir", certs, "127.0.0.1,localhost", "alice"])
             #expect(run.output.contains("127.0.0.1.pem and .key for 127.0.0.1, localhost"))
-            let again = try Finished(Program.vikdb, ["certs", "-dir", certs, "alice"], within: 10)
+            let again = try Finished(Program.vikdb, ["certs", "-dir", certs, "alice"])
             #expect(again.exit == .code(1) && again.errors.contains("it already exists"))
-            let wrong = try Finished(Program.vikdb, ["certs", "-dir", certs, "https://a"], within: 10)
+            let wrong = try Finished(Program.vikdb, ["certs", "-dir", certs, "https://a"])
             #expect(wrong.exit == .code(64))
 
             let pair = { (kind: String) in
@@ -227,15 +230,15 @@ extension ProcessTests {
                 flags: pair("peer") + ["-peer-ca-file", certs + "/ca.pem", "-require-secure-peers"])
             defer { extendLifetime(cluster) }
             try cluster.start()
+            try cluster.putAtLeader("/kv/YQ", body: #"{"value":"eA=="}"#)
             let leader = try cluster.waitForLeader()
-            #expect(try leader.client().request("PUT", "/kv/YQ", body: #"{"value":"eA=="}"#).status == 200)
             let status = try leader.client().request("GET", "/cluster/status").text
             #expect(status.contains(#""peer_security":"certificate""#), "\(status)")
             let metrics = try leader.client().request("GET", "/metrics").text
             #expect(metrics.contains(/vikdb_certificate_expiry_timestamp_seconds{use="peer"} \d{10}\n/))
             #expect(metrics.contains(/vikdb_authority_expiry_timestamp_seconds{use="peer"} \d{10}\n/))
             leader.signal(SIGHUP)
-            _ = try poll(within: 10, for: "an answer to the signal") {
+            _ = try poll(for: "an answer to the signal") {
                 leader.log.contains("no secret or certificate file has changed") ? true : nil
             }
             let warnings = leader.log.matches(of: /a certificate expires soon .*days_left=(19|20)/)
@@ -250,7 +253,7 @@ extension ProcessTests {
         ])
         func incompletePeerSecurityFlagsAreUsageErrors(flags: [String], sentence: String) throws {
             let run = try Finished(
-                Program.vikdb, ["-node-id", "a", "-cluster", "localhost:\(Ports.take())"] + flags, within: 10)
+                Program.vikdb, ["-node-id", "a", "-cluster", "localhost:\(Ports.take())"] + flags)
             #expect(run.exit == .code(64) && run.errors.contains(sentence), "\(run.errors)")
         }
     }

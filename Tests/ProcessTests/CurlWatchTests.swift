@@ -18,7 +18,7 @@ extension ProcessTests {
             """
 
         @Test func curlWatcherMissesNoChangeDuringRollingRestarts() throws {
-            let rounds = Repetitions.count("VIK_RESTARTS", default: 2)
+            let rounds = Repetitions.count("VIK_RESTARTS", sample: 1, exhaustive: 2)
             let cluster = ClusterProcess(flags: ["-forward-writes"])
             try cluster.start()
             for node in cluster.nodes { try node.waitUntilReady() }
@@ -36,14 +36,15 @@ extension ProcessTests {
                 logs: directory.path + "/follower")
             defer { follower.kill() }
 
-            let (versions, end) = (Shared([String]()), StopFlag())
+            let versions = Shared([String]())
+            let end = StopFlag()
             let writer = Workers(1) { _ in
                 let client = proxy.client()
                 var number = 0
                 while !end.isSet {
                     number += 1
                     // A write that fails at the proxy may have been applied. The idempotency key makes retries safe.
-                    let answer = try? poll(within: 60, for: "a write") {
+                    let answer = try? poll(for: "a write") {
                         let answer = try? client.request(
                             "PUT", "/raw/config/\(number % 9)", body: "\(number)",
                             headers: ["Idempotency-Key: \(number)"])
@@ -59,15 +60,15 @@ extension ProcessTests {
                 for node in cluster.nodes {
                     sleep(1)
                     node.signal(SIGTERM)
-                    #expect(try node.waitForExit(within: 20) == .code(0))
+                    #expect(try node.waitForExit() == .code(0))
                     try node.start()
-                    try node.waitUntilReady(within: 60)
+                    try node.waitUntilReady()
                 }
             }
             end.raise()
-            try writer.wait(within: 60)
+            try writer.wait()
             let changes = directory.path + "/changes"
-            _ = try? poll(within: 20, for: "the last change") {
+            _ = try? poll(for: "the last change") {
                 TextFile.read(changes).hasSuffix("\(versions.value.last!)\n") ? () : nil
             }
             TextFile.write("", to: directory.path + "/end")

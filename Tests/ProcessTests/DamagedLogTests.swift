@@ -18,7 +18,7 @@ extension ProcessTests {
             try damage.apply(to: path)
 
             try node.process.start()
-            #expect(try node.process.waitForExit(within: 10) == .code(1))
+            #expect(try node.process.waitForExit() == .code(1))
             let last = try #require(node.process.log.split(separator: "\n").last)
             #expect(last.contains(path), "\(last)")
             #expect(last.contains("offset"), "\(last)")

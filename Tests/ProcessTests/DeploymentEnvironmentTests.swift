@@ -6,7 +6,10 @@ extension ProcessTests {
     /// The same small cluster in each environment that people run VikDB in.
     @Suite(.enabled(if: NetworkNamespaces.isWanted, "network namespaces need root"))
     struct DeploymentEnvironmentTests {
-        @Test(arguments: Surroundings.allCases) func clusterServesAndFailsOverInEveryEnvironment(
+        private static let environments: [Surroundings] = Repetitions.choose(
+            sample: [.withoutIPv6, .lateNames, .firstProcess, .movedClocks], exhaustive: Surroundings.allCases)
+
+        @Test(arguments: environments) func clusterServesAndFailsOverInEveryEnvironment(
             in surroundings: Surroundings
         ) throws {
             let cluster = try SurroundedCluster(surroundings)
@@ -28,7 +31,7 @@ extension ProcessTests {
                 try cluster.nodes.first { try cluster.ask($0, "/health").body.contains(#""role":"leader""#) })
             #expect(try cluster.stop(leader) == .code(0))
             let others = cluster.nodes.filter { $0 !== leader }
-            _ = try poll(within: 20, everyMilliseconds: 100, for: "a write without \(leader.nodeName)") {
+            _ = try poll(everyMilliseconds: 100, for: "a write without \(leader.nodeName)") {
                 (try? cluster.ask(others[0], "/kv/\("later".pathKey)", Self.put("later")))?.status == 200 ? true : nil
             }
             try leader.start()

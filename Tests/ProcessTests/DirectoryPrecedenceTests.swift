@@ -22,7 +22,7 @@ extension ProcessTests {
             }
             let node = try shell.start("node", "\(source); exec vikdb -addr 127.0.0.1:\(Ports.take()) -data-dir new")
             defer { extendLifetime(shell) }
-            try poll(within: 20, for: "the start") {
+            try poll(for: "the start") {
                 node.ended != nil || node.errors.contains("opened the store") ? () : nil
             }
             return (node.errors, node.ended)

@@ -22,7 +22,7 @@ extension ProcessTests {
         }
 
         @Test func aTransferAndAFailoverAreLoggedWithTheirCauses() throws {
-            let cluster = ClusterProcess()
+            let cluster = ClusterProcess(flags: ClusterProcess.stableLeaderFlags)
             defer { extendLifetime(cluster) }
             try cluster.start()
             let first = try cluster.waitForLeader()
@@ -49,12 +49,17 @@ extension ProcessTests {
             try cluster.start()
             let leader = try cluster.waitForLeader()
             let before = Self.lines(of: leader, with: "starting an election").count
+            // A slow first election is reported in the same words.
+            let report = "no leader has been elected"
+            let earlierReports = Self.lines(of: leader, with: report).count
             for node in cluster.nodes where node !== leader { node.kill() }
-            try leader.waitForLine("no leader has been elected")
+            try poll(for: "a report of the outage") { () -> Void? in
+                Self.lines(of: leader, with: report).count > earlierReports ? () : nil
+            }
             usleep(1_000_000)
             #expect(!Self.lines(of: leader, with: "stepped down: a majority has stopped responding").isEmpty)
             #expect(Self.lines(of: leader, with: "starting an election").count - before <= 2)
-            #expect(Self.lines(of: leader, with: "no leader has been elected").count == 1)
+            #expect(Self.lines(of: leader, with: report).count == earlierReports + 1)
         }
     }
 }

@@ -7,7 +7,7 @@ extension ProcessTests {
         /// The leader is killed repeatedly under load. No acknowledged write may be lost, and the history must be
         /// linearizable.
         @Test func killingLeadersLosesNoAcknowledgedWrite() throws {
-            let rounds = Repetitions.count("VIK_KILLS", default: 10)
+            let rounds = Repetitions.count("VIK_KILLS", sample: 3, exhaustive: 10)
             let cluster = ClusterProcess()
             defer { extendLifetime(cluster) }
             try cluster.start()
@@ -41,15 +41,13 @@ extension ProcessTests {
             defer { load.cancel() }
             load.start(seed: 1)
             let witness = cluster.nodes[0].client()
-            let leader = try cluster.waitForLeader()
-            let stored = try leader.client().request("PUT", "/kv/\("witness".pathKey)", body: #"{"value":"eWVz"}"#)
-            #expect(stored.status == 200)
+            try cluster.putAtLeader("/kv/\("witness".pathKey)", body: #"{"value":"eWVz"}"#)
             sleep(2)
             for node in cluster.nodes { node.signal(SIGSTOP) }
             for node in cluster.nodes { node.kill() }
             for node in cluster.nodes { try node.start() }
             var answered = 0
-            _ = try poll(within: 30, everyMilliseconds: 1, for: "the witness") {
+            _ = try poll(everyMilliseconds: 1, for: "the witness") {
                 guard let answer = try? witness.request("GET", "/kv/\("witness".pathKey)") else { return nil as Bool? }
                 try #require(answer.status == 503 || answer.status == 200, "\(answer.text)")
                 answered += 1
@@ -63,7 +61,7 @@ extension ProcessTests {
         /// A leader is paused for longer than an election timeout, then resumes as if nothing had happened. The first
         /// thing it sees is a read sent during the pause.
         @Test func pausedLeaderServesNoStaleReadWhenItResumes() throws {
-            let rounds = Repetitions.count("VIK_PAUSES", default: 3)
+            let rounds = Repetitions.count("VIK_PAUSES", sample: 1, exhaustive: 3)
             let cluster = ClusterProcess()
             defer { extendLifetime(cluster) }
             try cluster.start()
@@ -87,14 +85,14 @@ extension ProcessTests {
                 // Let the kernel buffer the request, then write a value that the paused leader cannot know about.
                 usleep(50_000)
                 let newest = "\(round), newest"
-                _ = try poll(within: 5, for: "a write at the new leader") {
+                _ = try poll(for: "a write at the new leader") {
                     let next = try cluster.waitForLeader(among: others)
                     let body = #"{"value":"\#(newest.base64)"}"#
                     let answer = try? next.client().request("PUT", "/kv/\(Takeovers.probe.pathKey)", body: body)
                     return answer?.status == 200 ? true : nil
                 }
                 leader.signal(SIGCONT)
-                try reader.wait(within: 10)
+                try reader.wait()
                 let answer = try #require(read.value)
                 answers.append(answer.status)
                 if answer.status != 503 { #expect(try answer.json().value?.base64Decoded == newest) }

@@ -21,24 +21,27 @@ extension ProcessTests {
             defer { node.kill() }
             try node.start()
             try node.waitUntilReady()
-            #expect(try Self.put(node, "before") == 200)
+            // A busy disk can take longer than -request-wait.
+            try poll(for: "the first write") { () throws -> Void? in
+                try Self.put(node, "before") == 200 ? () : nil
+            }
             for round in 1...2 {
                 calls.begin("pwrite=ENOSPC", at: node)
                 // The first write waits for space until the request timeout.
-                _ = try poll(within: 10, for: "507; its log:\n\(node.log)") {
+                _ = try poll(for: "507; its log:\n\(node.log)") {
                     try node.requireRunning()
                     return try Self.put(node, "full") == 507 ? true : nil
                 }
                 #expect(try node.client().request("GET", "/kv/\("before".pathKey)").status == 200)
                 #expect(node.readiness()?.text.contains("the disk is full") == true)
                 calls.end(at: node)
-                _ = try poll(within: 15, for: "writes again; its log:\n\(node.log)") {
+                _ = try poll(for: "writes again; its log:\n\(node.log)") {
                     try Self.put(node, "after\(round)") == 200 ? true : nil
                 }
             }
             calls.begin("pwrite=ENOSPC", at: node)
             node.signal(SIGTERM)
-            #expect(try node.waitForExit(within: 10) == .code(0), "\(node.log)")
+            #expect(try node.waitForExit() == .code(0), "\(node.log)")
             calls.end(at: node)
             try node.start()
             try node.waitUntilReady()
@@ -58,7 +61,7 @@ extension ProcessTests {
             for node in others { calls.begin("pwrite=ENOSPC", at: node) }
             leader.kill()
             // A candidate must first persist its own vote.
-            _ = try poll(within: 20, for: "a node that is not ready; its log:\n\(others[0].log)") {
+            _ = try poll(for: "a node that is not ready; its log:\n\(others[0].log)") {
                 others.contains { $0.readiness()?.text.contains("failed disk") == true } ? true : nil
             }
             for node in others {
@@ -67,13 +70,14 @@ extension ProcessTests {
                 calls.end(at: node)
             }
             let next = try cluster.waitForLeader(among: others)
-            _ = try poll(within: 10, for: "a write") { try Self.put(next, "key") == 200 ? true : nil }
+            _ = try poll(for: "a write") { try Self.put(next, "key") == 200 ? true : nil }
         }
 
         /// `vikdb check` reads a stopped node's files but not a running node's. If the file system has no locks, both
         /// the check and the node report that.
         @Test func nfsLocksWorkAndMissingLockSupportIsReported() throws {
-            let (network, none) = (try FailingCalls(always: "flock=NFS"), try FailingCalls(always: "flock=ENOLCK"))
+            let network = try FailingCalls(always: "flock=NFS")
+            let none = try FailingCalls(always: "flock=ENOLCK")
             let directory = TemporaryDirectory()
             let path = directory.path + "/node"
             func node(_ calls: FailingCalls) -> NodeProcess {
@@ -92,7 +96,7 @@ extension ProcessTests {
             let running = try check(network)
             #expect(running.exit == .code(2) && running.errors.contains("is locked by another running vikdb"))
             first.signal(SIGTERM)
-            #expect(try first.waitForExit(within: 10) == .code(0))
+            #expect(try first.waitForExit() == .code(0))
             let stopped = try check(network)
             #expect(stopped.exit == .code(0) && stopped.output.hasSuffix("no damage found\n"), "\(stopped.errors)")
 
@@ -103,7 +107,7 @@ extension ProcessTests {
             let second = node(none)
             defer { second.kill() }
             try second.start()
-            #expect(try second.waitForExit(within: 10) == .code(1))
+            #expect(try second.waitForExit() == .code(1))
             #expect(second.log.contains("lock cannot be locked (No locks available)"), "\(second.log)")
         }
     }

@@ -33,14 +33,14 @@ extension ProcessTests {
                 }, in: directory)
             defer { extendLifetime(cluster) }
             try cluster.start()
-            let leader = try cluster.waitForLeader()
-            #expect(try leader.client().request("PUT", "/kv/YQ", body: #"{"value":"eA=="}"#).status == 200)
+            try cluster.putAtLeader("/kv/YQ", body: #"{"value":"eA=="}"#)
         }
 
         /// The first of two founders is told not to wait for the other, but no leader can be elected without it.
         @Test func clusterFormsOnceAnOptionalFounderCompletesTheMajority() throws {
             let directory = TemporaryDirectory()
-            let (api, replication) = (Ports.take(2), Ports.take(2))
+            let api = Ports.take(2)
+            let replication = Ports.take(2)
             let addresses = replication.map { "127.0.0.1:\($0)" }
             let nodes = (0..<2).map { number in
                 NodeProcess(

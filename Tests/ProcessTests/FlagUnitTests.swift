@@ -49,7 +49,7 @@ extension ProcessTests {
             let root = directory.path
             let flags = ["-data-dir", root + "/data", "-wal-path", root + "/log", "-addr", "127.0.0.1:\(Ports.take())"]
             let node = try ChildProcess(Program.vikdb, flags, logs: root + "/node")
-            try poll(within: 20, for: "the start") { node.errors.contains("API listening") ? () : nil }
+            try poll(for: "the start") { node.errors.contains("API listening") ? () : nil }
             let existing = ["data/sstables", "data/wal", "log"].filter { access("\(root)/\($0)", F_OK) == 0 }
             #expect(existing == ["data/sstables", "log"])
         }

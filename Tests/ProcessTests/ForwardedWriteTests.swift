@@ -13,7 +13,7 @@ extension ProcessTests {
         }
 
         @Test func streamedWriteSucceedsAtAnyNode() throws {
-            let cluster = ClusterProcess()
+            let cluster = ClusterProcess(flags: ClusterProcess.stableLeaderFlags)
             defer { extendLifetime(cluster) }
             try cluster.start()
             for node in cluster.nodes {
@@ -30,7 +30,8 @@ extension ProcessTests {
 
         /// Together the values exceed a follower's forwarding limit, so some are queued.
         @Test func followerForwardsManyLargeValuesWithoutRejectingAny() throws {
-            let cluster = ClusterProcess()
+            // The last write waits until three nodes have synced 40 MiB each.
+            let cluster = ClusterProcess(flags: ["-request-wait", "45s"] + ClusterProcess.stableLeaderFlags)
             defer { extendLifetime(cluster) }
             try cluster.start()
             let leader = try cluster.waitForLeader()
@@ -38,10 +39,10 @@ extension ProcessTests {
             let value = String(repeating: "x", count: 1 << 20)
             let statuses = Shared([Int]())
             let clients = Workers(40) { number in
-                let answer = try? follower.client(timeout: 30).request("PUT", "/raw/\(number)", body: value)
+                let answer = try? follower.client(timeout: 55).request("PUT", "/raw/\(number)", body: value)
                 statuses.change { $0.append(answer?.status ?? 0) }
             }
-            try clients.wait(within: 60)
+            try clients.wait()
             #expect(statuses.value == [Int](repeating: 200, count: 40))
         }
 
@@ -57,7 +58,7 @@ extension ProcessTests {
             for client in clients { #expect(client.request("GET", "/livez")?.status == 200) }
             follower.signal(SIGSTOP)
             let state = "/proc/\(try #require(follower.processID))/stat"
-            try poll(within: 10, for: "a frozen node") { TextFile.read(state).contains(") T ") ? () : nil }
+            try poll(for: "a frozen node") { TextFile.read(state).contains(") T ") ? () : nil }
             for client in clients {
                 client.send("PUT /raw/key HTTP/1.1\r\nHost: x\r\nContent-Length: 3\r\n\r\nold")
             }

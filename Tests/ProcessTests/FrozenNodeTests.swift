@@ -31,7 +31,7 @@ extension ProcessTests {
 
             func end() throws {
                 close(input)
-                #expect(try run.wait(within: 30) == .code(0), "\(run.errors)")
+                #expect(try run.wait() == .code(0), "\(run.errors)")
             }
         }
 
@@ -51,7 +51,7 @@ extension ProcessTests {
             let imports = try (0..<6).map { try Import("import\($0)", to: endpoints, in: directory.path) }
             for one in imports { try one.send(0) }
             for one in imports {
-                try poll(within: 20, for: "the first key; \(one.run.errors)") {
+                try poll(for: "the first key; \(one.run.errors)") {
                     try Self.value(of: one.key(0), at: other) == "old" ? () : nil
                 }
             }
@@ -68,7 +68,7 @@ extension ProcessTests {
         }
 
         private static func put(_ value: String, under key: String, at node: NodeProcess) throws {
-            try poll(within: 20, for: "a write at \(node.nodeName)") {
+            try poll(for: "a write at \(node.nodeName)") {
                 let answer = try node.client().request(
                     "PUT", "/kv/\(key.pathKey)?forward=true", body: #"{"value":"\#(value.base64)"}"#)
                 return answer.status == 200 ? () : nil

@@ -27,7 +27,7 @@ extension ProcessTests {
             let node = try Self.node("size=200m,nr_inodes=80", in: directory)
             defer { node.kill() }
             let client = node.client()
-            _ = try poll(within: 20, for: "the first write; its log:\n\(node.log)") {
+            _ = try poll(for: "the first write; its log:\n\(node.log)") {
                 try node.requireRunning()
                 return (try? Self.put(client, "first")) == 200 ? true : nil
             }
@@ -41,24 +41,24 @@ extension ProcessTests {
                     made += 1
                 }
                 #expect(made > 20 && errno == ENOSPC)
-                _ = try poll(within: 10, for: "507") { try Self.put(client, "full") == 507 ? true : nil }
+                _ = try poll(for: "507") { try Self.put(client, "full") == 507 ? true : nil }
                 // The node tries to free space, starting with a flush, once every ten seconds.
-                let ready = try poll(within: 20, for: "the file in /readyz; its log:\n\(node.log)") {
+                let ready = try poll(for: "the file in /readyz; its log:\n\(node.log)") {
                     let ready = try client.request("GET", "/readyz")
                     return ready.status == 503 && (round == 2 || ready.text.contains("no room for")) ? ready : nil
                 }
                 #expect(ready.text.contains("failed disk: the disk is full"), "\(ready.text)")
                 for number in 0..<made { unlink(root + "file\(number)") }
-                _ = try poll(within: 10, for: "writes again; its log:\n\(node.log)") {
+                _ = try poll(for: "writes again; its log:\n\(node.log)") {
                     try Self.put(client, "round\(round)") == 200 ? true : nil
                 }
-                _ = try poll(within: 10, for: "a node that is ready; its log:\n\(node.log)") {
+                _ = try poll(for: "a node that is ready; its log:\n\(node.log)") {
                     try client.request("GET", "/readyz").status == 200 ? true : nil
                 }
             }
             #expect(node.log.contains("the disk is full: writes are refused") && node.log.contains(".sst"))
             node.signal(SIGTERM)
-            #expect(try node.waitForExit(within: 10) == .code(0))
+            #expect(try node.waitForExit() == .code(0))
         }
     }
 }

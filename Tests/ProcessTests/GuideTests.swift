@@ -20,7 +20,7 @@ extension ProcessTests {
                     logs: "\(directory.path)/node\(index + 1)")
             }
             defer { for node in nodes { node.kill() } }
-            let leader = try poll(within: 30, for: "a leader; node 1 logged:\n\(nodes[0].errors)") {
+            let leader = try poll(for: "a leader; node 1 logged:\n\(nodes[0].errors)") {
                 [ports[0], ports[2], ports[4]].first { port in
                     (try? HTTPClient(port: port).request("GET", "/cluster/status").json())?.isLeader == true
                 }
@@ -83,7 +83,7 @@ extension ProcessTests {
             try redirects(from: [ports[0], ports[2], ports[4]].filter { $0 != leader }, to: leader)
 
             for node in nodes { node.signal(SIGINT) }
-            for node in nodes { #expect(try node.wait(within: 10) == .code(0)) }
+            for node in nodes { #expect(try node.wait() == .code(0)) }
         }
 
         /// The same commands, with a secret and certificates on the nodes and `https` instead of `http`.
@@ -94,7 +94,7 @@ extension ProcessTests {
             defer { extendLifetime(directory) }
             #expect(symlink(Program.vikdb, directory.path + "/vikdb") == 0)
             let files = "umask 077; ./vikdb secret > secret; ./vikdb certs localhost"
-            let made = try Finished("/bin/sh", ["-c", "cd \(directory.path) && { \(files); }"], within: 10)
+            let made = try Finished("/bin/sh", ["-c", "cd \(directory.path) && { \(files); }"])
             try #require(made.exit == .code(0), "\(made.errors)")
             let flags =
                 "-cluster-secret-file secret -tls-cert-file certs/localhost.pem -tls-key-file certs/localhost.key"
@@ -111,7 +111,7 @@ extension ProcessTests {
                 write-out = "\n%{http_code}"
                 cacert = "\#(directory.path)/certs/ca.pem"
                 """#, to: directory.path + "/.curlrc")
-            let leader = try poll(within: 30, for: "a leader; node 1 logged:\n\(nodes[0].errors)") {
+            let leader = try poll(for: "a leader; node 1 logged:\n\(nodes[0].errors)") {
                 try [ports[0], ports[2], ports[4]].first { port in
                     let status = "curl https://localhost:\(port)/cluster/status"
                     let asked = try finish(status, in: directory.path)

@@ -36,7 +36,7 @@ extension ProcessTests {
             }
             let free = cluster(holding: [])
             try free.start()
-            try poll(within: 20, for: "the next level") { try free.waitForLeader().status()?.level ?? 1 > 1 ? () : nil }
+            try poll(for: "the next level") { try free.waitForLeader().status()?.level ?? 1 > 1 ? () : nil }
             #expect(try Self.create("a", at: free.waitForLeader()) == 200)
             for node in free.nodes { node.kill() }
             let late = cluster(holding: [2])

@@ -170,7 +170,8 @@ extension ProcessTests {
         }
 
         @Test func clientTriesOtherNodesAfterGoneAndRestartedNodeAppliesForget() async throws {
-            let (cluster, forgetful) = (ClusterProcess(), try SingleNode(flags: ["-history", "0"]))
+            let cluster = ClusterProcess()
+            let forgetful = try SingleNode(flags: ["-history", "0"])
             defer { extendLifetime((cluster, forgetful)) }
             try cluster.start()
             let endpoints = cluster.nodes.map { "http://\($0.host):\($0.apiPort)" }

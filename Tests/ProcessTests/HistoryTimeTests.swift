@@ -25,7 +25,7 @@ extension ProcessTests {
             try node.process.waitForLine("the leader's clock was set")
             try shell.run(Self.mark + "mark c >c; vikdb put k d")
             archiver.signal(SIGTERM)
-            _ = try archiver.wait(within: 30)
+            _ = try archiver.wait()
             let run = try shell.run(
                 #"""
                 for t in a b c; do vikdb get k -at $(cat $t) || echo $?; done

@@ -21,9 +21,9 @@ extension ProcessTests {
                 && echo 1 >/proc/sys/net/ipv6/bindv6only || exit 99
                 "$@" & node=$!
                 trap 'kill -9 $node' EXIT
-                for _ in $(seq 200); do
+                for _ in $(seq 400); do
                     kill -0 $node || exit 98
-                    if curl -sS --max-time 2 http://198.18.0.1:8080/readyz; then exit 0; fi
+                    if curl -fsS --max-time 2 http://198.18.0.1:8080/readyz; then exit 0; fi
                     sleep 0.1
                 done
                 exit 97
@@ -33,7 +33,7 @@ extension ProcessTests {
                 ["unshare", "--net", "sh", "-c", script, "sh"] + system.prefix(variable) + [
                     Program.vikdb, "-wal-path", system.directory.path + "/wal", "-sstable-dir",
                     system.directory.path + "/tables",
-                ], within: 60)
+                ])
             #expect(run.exit == .code(0) && run.output.contains("ok leader"), "\(run.errors)\(run.output)")
         }
 

@@ -21,17 +21,16 @@ extension ProcessTests {
                     (0..<1_000).lazy.map { _ in Ports.take(6) }.first { $0.last == $0[0] + 5 }?.first)
             }
 
-            /// Test threads block signals, and shells would inherit that mask.
-            private static let unblock = "sigprocmask(SIG_SETMASK, POSIX::SigSet->new); exec @ARGV"
-
             /// Starts `command` in a shell that does not share the tests' standard input.
             func start(_ command: String, logs: String) throws -> ChildProcess {
-                let shell = ["perl", "-MPOSIX", "-e", Self.unblock, "bash", "-c", command]
-                return try ChildProcess(
-                    "/usr/bin/env", ["-C", path, "VIKDB_PORT=\(port)"] + shell, logs: directory.path + "/" + logs)
+                try ChildProcess(
+                    "/usr/bin/env", ["-C", path, "VIKDB_PORT=\(port)", "bash", "-c", command],
+                    logs: directory.path + "/" + logs)
             }
 
-            func run(_ command: String, within seconds: Double = 30) throws -> (exit: ChildProcess.Exit, text: String) {
+            func run(_ command: String, within seconds: Double = hangTimeout) throws -> (
+                exit: ChildProcess.Exit, text: String
+            ) {
                 let child = try start(command, logs: "\(monotonicNanoseconds())")
                 let exit = try child.wait(within: seconds)
                 return (exit, child.output + child.errors)
@@ -45,7 +44,7 @@ extension ProcessTests {
             let checkout = try Checkout()
             let cluster = try checkout.start("exec scripts/run-cluster.sh", logs: "cluster")
             defer { cluster.signal(SIGTERM) }
-            try poll(within: 60, for: "the banner; there was: \(cluster.output)\(cluster.errors)") {
+            try poll(for: "the banner; there was: \(cluster.output)\(cluster.errors)") {
                 cluster.output.contains("Ctrl-C stops") ? () : nil
             }
             let commands = cluster.output.split(separator: "\n").filter { $0.hasPrefix("  ") }
@@ -54,7 +53,7 @@ extension ProcessTests {
             #expect(run.text.contains("hello\n") && run.text.contains("hello again") && run.text.contains("follower"))
 
             // The user forgets that the cluster is running and starts it again.
-            let second = try checkout.run("scripts/run-cluster.sh", within: 10)
+            let second = try checkout.run("scripts/run-cluster.sh")
             #expect(second.exit == .code(1))
             #expect(second.text.contains("\(checkout.port), \(checkout.port + 1): process "), "\(second.text)")
             #expect(
@@ -63,20 +62,20 @@ extension ProcessTests {
             // When a node is killed, the script prints a command that restarts it.
             let stop = try #require(second.text.firstMatch(of: /from here: kill [0-9]+ ([0-9]+) [0-9]+/))
             _ = kill(try #require(pid_t(stop.1)), SIGKILL)
-            let command = try poll(within: 10, for: "a command") {
+            let command = try poll(for: "a command") {
                 cluster.output.firstMatch(of: /To start it again:\n  (.+)\n/)?.1
             }
             #expect(command.contains("-node-id node2"))
             let node = try checkout.start("exec \(command)", logs: "node2")
             defer { node.kill() }
-            try poll(within: 30, for: "node2: \(node.errors)") {
+            try poll(for: "node2: \(node.errors)") {
                 let check = "./vikdb health -endpoints http://localhost:\(checkout.port + 2)"
                 return try checkout.run(check).exit == .code(0) ? () : nil
             }
             node.kill()
 
             cluster.signal(SIGTERM)
-            #expect(try cluster.wait(within: 30) == .code(0))
+            #expect(try cluster.wait() == .code(0))
             #expect(try !checkout.hasNodes())
         }
 
@@ -98,7 +97,7 @@ extension ProcessTests {
                 """, within: 90)
             #expect(keys.exit == .code(0), "\(terminal.output)")
             terminal.kill()
-            _ = try poll(within: 30, for: "the end of all nodes") { try checkout.hasNodes() ? nil : true }
+            _ = try poll(for: "the end of all nodes") { try checkout.hasNodes() ? nil : true }
         }
     }
 }

@@ -9,6 +9,16 @@ extension ProcessTests {
             ["lock", "leader", "-ttl", "5", "-endpoints", endpoints] + flags + ["--", "/bin/sh", "-c", script]
         }
 
+        @Test func holderPublishesItsValueAlsoWhileTheLockIsKept() throws {
+            let node = try SingleNode()
+            defer { extendLifetime(node) }
+            let endpoints = "127.0.0.1:\(node.process.apiPort)"
+            let script = "\(Program.vikdb) get leader -endpoints \(endpoints)"
+            let run = try Finished(Program.vikdb, Self.lock(endpoints, ["-value", "10.0.0.7", "-keep", "1h"], script))
+            #expect(run.output.hasPrefix("10.0.0.7"), "\(run.errors)")
+            #expect(try node.process.client().request("GET", "/raw/leader").body == Array("10.0.0.7".utf8))
+        }
+
         /// Three shells take turns while nodes, and occasionally the lock holder, are killed.
         @Test func oneCommandRunsAtATime() throws {
             let cluster = ClusterProcess()
@@ -34,28 +44,35 @@ extension ProcessTests {
                     logs: "\(directory.path)/shell\(number)")
             }
             defer { for shell in shells { shell.kill() } }
-            for _ in 0..<4 {
-                sleep(4)
+            let turnsPerKill: Int = Repetitions.choose(sample: 2, exhaustive: 4)
+            func waitForTurns() throws {
+                func turns() -> Int { TextFile.read(journal).ranges(of: "begins").count }
+                let target = turns() + turnsPerKill
+                try poll(for: "\(target) turns; \(shells[0].errors)") { turns() >= target ? () : nil }
+            }
+            for _ in 0..<Repetitions.choose(sample: 2, exhaustive: 4) {
+                try waitForTurns()
                 let leader = try cluster.waitForLeader()
                 leader.kill()
                 try leader.start()
             }
-            sleep(8)
+            try waitForTurns()
             close(creat(journal + ".end", 0o600))
-            for shell in shells { _ = try shell.wait(within: 30) }
+            for shell in shells { _ = try shell.wait() }
             let lines = TextFile.read(journal).split(separator: "\n").map { $0.split(separator: " ") }
-            var (last, isOpen, turns) = (0, false, 0)
+            var last = 0
+            var isOpen = false
             for line in lines {
                 let fence = try #require(Int(line[0]))
                 if line[1] == "begins" {
                     #expect(fence > last && !isOpen, "\(line) after \(last)")
-                    (last, isOpen, turns) = (fence, true, turns + 1)
+                    last = fence
+                    isOpen = true
                 } else {
                     #expect(fence == last && isOpen, "\(line) after \(last)")
                     isOpen = false
                 }
             }
-            #expect(turns >= 6, "\(TextFile.read(shells[0].errorPath))")
         }
 
         @Test func secondContenderWaitsForTheLockOrTimesOut() throws {
@@ -64,14 +81,18 @@ extension ProcessTests {
             let endpoint = "127.0.0.1:\(single.process.apiPort)"
             let directory = TemporaryDirectory()
             defer { extendLifetime(directory) }
+            let hold = directory.path + "/hold"
+            TextFile.write("", to: hold)
+            let script = "while [ -e \(hold) ]; do sleep 0.05; done; exit 7"
             let first = try ChildProcess(
-                Program.vikdb, Self.lock(endpoint, ["-keep", "4"], "sleep 1; exit 7"), logs: directory.path + "/first")
-            _ = try poll(within: 10, for: "the lock") {
+                Program.vikdb, Self.lock(endpoint, ["-keep", "10"], script), logs: directory.path + "/first")
+            _ = try poll(for: "the lock") {
                 (try? single.process.client().request("GET", "/raw/leader"))?.status == 200 ? () : nil
             }
             let second = try Finished(Program.vikdb, Self.lock(endpoint, ["-wait", "0"], "echo no"))
             #expect(second.exit == .code(2) && second.output.isEmpty && second.errors.isEmpty, "\(second.errors)")
-            #expect(try first.wait(within: 10) == .code(7), "\(first.errors)")
+            unlink(hold)
+            #expect(try first.wait() == .code(7), "\(first.errors)")
             // With -keep, the lock outlasts its command.
             #expect(try Finished(Program.vikdb, Self.lock(endpoint, ["-wait", "1"], "echo no")).exit == .code(2))
             let third = try Finished(Program.vikdb, Self.lock(endpoint, [], "echo yes $VIKDB_FENCE"))
@@ -86,9 +107,9 @@ extension ProcessTests {
             let endpoint = "127.0.0.1:\(single.process.apiPort)"
             let client = single.process.client()
             #expect(try client.request("PUT", "/raw/leader", body: "report").status == 200)
-            let refused = try Finished(Program.vikdb, Self.lock(endpoint, ["-wait", "0"], "echo no"))
+            let rejected = try Finished(Program.vikdb, Self.lock(endpoint, ["-wait", "0"], "echo no"))
             #expect(
-                refused.exit == .code(2) && refused.errors.contains("until it is deleted"), "\(refused.errors)")
+                rejected.exit == .code(2) && rejected.errors.contains("until it is deleted"), "\(rejected.errors)")
             #expect(try client.request("DELETE", "/raw/leader").status == 200)
 
             let directory = TemporaryDirectory()
@@ -97,9 +118,9 @@ extension ProcessTests {
                 Program.vikdb,
                 Self.lock(endpoint, [], "trap 'echo stops; exit' TERM; echo runs; while :; do sleep 0.1; done"),
                 logs: directory.path + "/holder")
-            _ = try poll(within: 10, for: "the command") { holder.output.contains("runs") ? () : nil }
+            _ = try poll(for: "the command") { holder.output.contains("runs") ? () : nil }
             #expect(try client.request("DELETE", "/raw/leader").status == 200)
-            #expect(try holder.wait(within: 3) == .code(4))
+            #expect(try holder.wait() == .code(4))
             #expect(holder.output.contains("stops") && holder.errors.contains("changed its key"), "\(holder.errors)")
 
             let absent = try Finished(
@@ -118,8 +139,21 @@ extension ProcessTests {
             #expect(try single.process.client().request("GET", "/raw/leader").status == 200)
         }
 
-        /// The first endpoint hangs after the holder and the waiter have begun to poll it.
+        /// The first endpoint hangs after the holder and the waiter have begun to poll it. A client that relied on that
+        /// poll would notice nothing until it times out, six seconds after it began. That time is fixed, and a busy
+        /// machine can come close to it. So the best of several attempts counts: such a client is slow in all of them.
         @Test(arguments: [false, true]) func aHungEndpointDelaysNeitherHolderNorWaiter(isLeader: Bool) throws {
+            var attempts: [(holder: Double, waiter: Double)] = []
+            for _ in 0..<4 {
+                let delays = try Self.delaysBesideAHungEndpoint(isLeader: isLeader)
+                if delays.holder < 2, delays.waiter < 3.5 { return }
+                attempts.append(delays)
+            }
+            Issue.record("every attempt was slow: \(attempts)")
+        }
+
+        /// Returns the seconds from the deletion of the lock until its holder stops, and until the waiter runs.
+        private static func delaysBesideAHungEndpoint(isLeader: Bool) throws -> (holder: Double, waiter: Double) {
             let cluster = ClusterProcess()
             defer { extendLifetime(cluster) }
             try cluster.start()
@@ -132,14 +166,23 @@ extension ProcessTests {
             let holder = try ChildProcess(
                 Program.vikdb, flags + ["trap 'echo stops; exit' TERM; echo runs; sleep 60 & wait"],
                 logs: directory.path + "/holder")
-            try poll(within: 10, for: "the command") { holder.output.contains("runs") ? () : nil }
+            try poll(for: "the command") { holder.output.contains("runs") ? () : nil }
             let waiter = try ChildProcess(Program.vikdb, flags + ["echo runs"], logs: directory.path + "/waiter")
-            usleep(500_000)
+            // The holder and the waiter each keep two long polls open.
+            try poll(for: "the polls") { () throws -> Void? in
+                let polls = try nodes.map { try $0.metric("vikdb_watchers") }
+                return polls.reduce(0, +) >= 4 ? () : nil
+            }
             nodes[0].signal(SIGSTOP)
-            let next = try cluster.waitForLeader(among: Array(nodes[1...]))
-            #expect(try next.client().request("DELETE", "/raw/leader").status == 200)
-            try poll(within: 1.5, for: "the holder's end") { holder.output.contains("stops") ? () : nil }
-            try poll(within: 2.5, for: "the waiter's turn") { waiter.output.contains("runs") ? () : nil }
+            try poll(for: "the deletion of the lock") { () throws -> Void? in
+                let next = try cluster.waitForLeader(among: Array(nodes[1...]))
+                return try next.client().request("DELETE", "/raw/leader").status == 200 ? () : nil
+            }
+            let deleted = monotonicNanoseconds()
+            try poll(for: "the holder's end") { holder.output.contains("stops") ? () : nil }
+            let holderDelay = secondsSince(deleted)
+            try poll(for: "the waiter's turn") { waiter.output.contains("runs") ? () : nil }
+            return (holder: holderDelay, waiter: secondsSince(deleted))
         }
 
         /// The command and its children are stopped before another client can acquire the lock.
@@ -155,7 +198,7 @@ extension ProcessTests {
                     "127.0.0.1:\(single.process.apiPort)", [],
                     "touch \(mark); (while :; do touch \(mark)-inner; sleep 0.1; done) & wait"),
                 logs: directory.path + "/holder")
-            _ = try poll(within: 10, for: "the command") { access(mark, F_OK) == 0 ? () : nil }
+            _ = try poll(for: "the command") { access(mark, F_OK) == 0 ? () : nil }
             single.process.kill()
             #expect(try holder.wait(within: 10) == .code(4))
             #expect(holder.errors.contains("its lease could not be renewed in time"), "\(holder.errors)")

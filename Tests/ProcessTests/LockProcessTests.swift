@@ -11,8 +11,13 @@ extension ProcessTests {
             node = try SingleNode()
         }
 
-        private var lock: [String] {
-            [Program.vikdb, "lock", "job", "-ttl", "5", "-endpoints", "127.0.0.1:\(node.process.apiPort)", "--"]
+        /// The lease outlasts ``promptly``, so its expiry cannot make a test pass.
+        private var lock: [String] { lockCommand(ttl: 60) }
+        /// The seconds within which something must happen that does not wait for the expiry of the lease.
+        private static let promptly: Double = 30
+
+        private func lockCommand(ttl: Int) -> [String] {
+            [Program.vikdb, "lock", "job", "-ttl", "\(ttl)", "-endpoints", "127.0.0.1:\(node.process.apiPort)", "--"]
         }
 
         private func start(_ script: String, _ hasTerminal: Bool, with wrapper: [String]? = nil) throws -> ShellSession
@@ -26,8 +31,8 @@ extension ProcessTests {
             try node.process.client().request("GET", "/lease").text.contains("ttl")
         }
 
-        private func waitForExit(of ids: [pid_t], within seconds: Double = 2) throws {
-            try poll(within: seconds, for: "the end of \(ids)") {
+        private func waitForExit(of ids: [pid_t]) throws {
+            try poll(within: Self.promptly, for: "the end of \(ids)") {
                 ids.contains(where: ShellSession.isRunning) ? nil : ()
             }
         }
@@ -35,12 +40,12 @@ extension ProcessTests {
         /// Descendants in the command's group, in another group, and in another session without a parent. That one
         /// takes a moment to exit.
         private static let family = """
-            (trap '' HUP; exec sleep 60) & note bystander $!
+            (trap '' HUP; exec sleep 600) & note bystander $!
             exec $LOCK sh -c '
                 note command; note supervisor $PPID
-                sleep 60 & note child $!
-                (setsid sh -c "trap \\"sleep 0.3; exit\\" TERM; note daemon; sleep 60 & wait" &)
-                timeout 60 sh -c "note grouped; exec sleep 60"; true'
+                sleep 600 & note child $!
+                (setsid sh -c "trap \\"sleep 0.3; exit\\" TERM; sleep 600 & note daemon; wait" &)
+                timeout 600 sh -c "note grouped; exec sleep 600"; true'
             """
 
         private func descendants(in session: ShellSession) throws -> [pid_t] {
@@ -54,7 +59,8 @@ extension ProcessTests {
         @Test(arguments: Ending.allCases, [false, true])
         func allDescendantsAndNoOthersExitBeforeTheLockIsReleased(ending: Ending, hasTerminal: Bool) throws {
             let session = try start(Self.family, hasTerminal)
-            let (descendants, bystander) = (try descendants(in: session), try session.process("bystander"))
+            let descendants = try descendants(in: session)
+            let bystander = try session.process("bystander")
             let expected: ChildProcess.Exit
             switch ending {
             case .terminated:
@@ -70,9 +76,9 @@ extension ProcessTests {
                 kill(try session.process("supervisor"), SIGKILL)
                 expected = .code(128 + SIGKILL)
             }
-            try poll(within: 3, everyMilliseconds: 1, for: "the lease's end") { try hasLease() ? nil : () }
+            try poll(within: Self.promptly, everyMilliseconds: 1, for: "the lease's end") { try hasLease() ? nil : () }
             #expect(descendants.filter(ShellSession.isRunning) == [])
-            #expect(try session.shell.wait(within: 3) == expected, "\(session.shell.errors)")
+            #expect(try session.shell.wait() == expected, "\(session.shell.errors)")
             #expect(ShellSession.isRunning(bystander))
         }
 
@@ -87,7 +93,8 @@ extension ProcessTests {
 
         @Test func theCommandsGroupDiesIfVikdbAndItsSupervisorAreBothKilled() throws {
             let session = try start(Self.family, false)
-            let (group, supervisor) = (try descendants(in: session).prefix(2), try session.process("supervisor"))
+            let group = try descendants(in: session).prefix(2)
+            let supervisor = try session.process("supervisor")
             _ = try session.process("bystander")
             session.shell.signal(SIGSTOP)
             kill(supervisor, SIGKILL)
@@ -98,12 +105,13 @@ extension ProcessTests {
         /// A service manager signals each process itself, so the wrapper may exit before vikdb knows why.
         @Test func aWrapperThatExitsOnItsOwnSignalDoesNotReleaseTheLockEarly() throws {
             let session = try start(
-                "exec $LOCK sh -c 'trap \"exit 1\" TERM; sleep 60 & note worker $!; note wrapper; wait'", false)
-            let (worker, wrapper) = (try session.process("worker"), try session.process("wrapper"))
+                "exec $LOCK sh -c 'trap \"exit 1\" TERM; sleep 600 & note worker $!; note wrapper; wait'", false)
+            let worker = try session.process("worker")
+            let wrapper = try session.process("wrapper")
             kill(wrapper, SIGTERM)
             try waitForExit(of: [wrapper])
             session.shell.signal(SIGTERM)
-            #expect(try session.shell.wait(within: 3) == .code(1))
+            #expect(try session.shell.wait() == .code(1))
             #expect(!ShellSession.isRunning(worker))
         }
 
@@ -111,14 +119,14 @@ extension ProcessTests {
         @Test func theCommandIsKilledBeforeTheLockOfAFrozenVikdbExpires() throws {
             let session = try start(
                 "exec $LOCK sh -c 'trap \"\" TERM; note command; while :; do (sleep 0.05; touch ran) & wait; done'",
-                false)
+                false, with: lockCommand(ttl: 5))
             let command = try session.process("command")
             session.shell.signal(SIGSTOP)
-            try poll(within: 8, for: "the lease's expiry") { try isLocked() ? nil : () }
+            try poll(for: "the lease's expiry") { try isLocked() ? nil : () }
             #expect(!ShellSession.isRunning(command))
             unlink(session.path("ran"))
             session.shell.signal(SIGCONT)
-            #expect(try session.shell.wait(within: 5) == .code(4))
+            #expect(try session.shell.wait() == .code(4))
             usleep(200_000)
             #expect(!session.exists("ran"))
         }
@@ -126,17 +134,18 @@ extension ProcessTests {
         /// The wrapper dies at once. The service needs longer than the lease's time to live.
         @Test func aSlowShutdownKeepsTheLockAndIsNotCutShort() throws {
             let service = "trap 'sleep 6 && touch clean; exit' TERM; note service; while :; do sleep 0.1; done"
-            let session = try start("export SERVICE=\"\(service)\"; exec $LOCK sh -c 'sh -c \"$SERVICE\"; true'", false)
+            let script = "export SERVICE=\"\(service)\"; exec $LOCK sh -c 'sh -c \"$SERVICE\"; true'"
+            let session = try start(script, false, with: lockCommand(ttl: 5))
             let id = try session.process("service")
             session.shell.signal(SIGTERM)
-            try poll(within: 10, for: "the lock's release") { try isLocked() ? nil : () }
+            try poll(for: "the lock's release") { try isLocked() ? nil : () }
             #expect(session.exists("clean"))
             #expect(session.shell.errors.contains("keeping the lock until processes \(id) (sh)"))
         }
 
         @Test(arguments: [false, true]) func sighupReachesOnlyTheCommand(hasTerminal: Bool) throws {
             let session = try start(
-                "exec $LOCK sh -c 'trap \"note reloaded\" HUP; sleep 60 & note worker $!; while :; do wait; done'",
+                "exec $LOCK sh -c 'trap \"note reloaded\" HUP; sleep 600 & note worker $!; while :; do wait; done'",
                 hasTerminal)
             let worker = try session.process("worker")
             session.shell.signal(SIGHUP)
@@ -149,22 +158,22 @@ extension ProcessTests {
         @Test(arguments: [false, true]) func onlyANormalExitLeavesBackgroundProcesses(hasTerminal: Bool) throws {
             for (ending, isLeft) in [("exit 141", true), ("kill -USR1 $$", false)] {
                 let session = try start(
-                    "trap '' HUP; exec $LOCK sh -c 'sleep 60 & note daemon $!; \(ending)'", hasTerminal)
-                #expect(try session.shell.wait(within: 10) == .code(isLeft ? 141 : 128 + SIGUSR1))
+                    "trap '' HUP; exec $LOCK sh -c 'sleep 600 & note daemon $!; \(ending)'", hasTerminal)
+                #expect(try session.shell.wait() == .code(isLeft ? 141 : 128 + SIGUSR1))
                 #expect(ShellSession.isRunning(try session.process("daemon")) == isLeft)
             }
         }
 
         /// `vikdb lock`, and the programs whose behavior it follows.
-        private var wrappers: [[String]] { [lock, ["flock", "file"], ["timeout", "--foreground", "60"], ["env"]] }
+        private var wrappers: [[String]] { [lock, ["flock", "file"], ["timeout", "--foreground", "600"], ["env"]] }
 
         @Test func controlCStopsTheCallingScript() throws {
             // `timeout` moves to a process group that the terminal does not signal.
-            for wrapper in [lock, lock + ["timeout", "60"], ["flock", "file"], ["env"]] {
-                let session = try start("$LOCK sh -c 'note command; exec sleep 60'; touch next", true, with: wrapper)
+            for wrapper in [lock, lock + ["timeout", "600"], ["flock", "file"], ["env"]] {
+                let session = try start("$LOCK sh -c 'note command; exec sleep 600'; touch next", true, with: wrapper)
                 _ = try session.process("command")
                 session.type("\u{3}")
-                #expect(try session.shell.wait(within: 3) == .signal(SIGINT), "\(wrapper)")
+                #expect(try session.shell.wait() == .signal(SIGINT), "\(wrapper)")
                 #expect(!session.exists("next"))
             }
             #expect(try !isLocked())
@@ -176,9 +185,11 @@ extension ProcessTests {
                 true)
             _ = try session.process("command")
             session.type("\u{3}")
+            try poll(for: "the trap") { session.shell.output.contains("interrupted") ? () : nil }
+            // A second, forwarded signal would arrive during this pause.
             usleep(300_000)
             session.type("typed\n")
-            #expect(try session.shell.wait(within: 3) == .code(0))
+            #expect(try session.shell.wait() == .code(0))
             #expect(session.shell.output == "interrupted\ntyped\n")
         }
 
@@ -195,7 +206,7 @@ extension ProcessTests {
                 """#
             let outputs = try wrappers.map { wrapper in
                 let session = try start(script, hasTerminal, with: wrapper)
-                _ = try session.shell.wait(within: 20)
+                _ = try session.shell.wait()
                 return session.shell.output + session.shell.errors
             }
             #expect(outputs[0].hasPrefix(" ff 0a\n") && outputs[0].hasSuffix("input\n 41 3d fe 0a\n42\n"))
@@ -206,10 +217,10 @@ extension ProcessTests {
         func waiterThatIsPID1ExitsOnSIGTERM() throws {
             _ = try node.process.client().request("PUT", "/raw/job", body: "someone")
             let session = try start("exec unshare --pid --fork --kill-child --mount-proc $LOCK touch ran", false)
-            try poll(within: 10, for: "the wait") { session.shell.errors.contains("stays locked") ? () : nil }
+            try poll(for: "the wait") { session.shell.errors.contains("stays locked") ? () : nil }
             let children = TextFile.read("/proc/\(session.shell.id)/task/\(session.shell.id)/children")
             kill(try #require(pid_t(children.dropLast())), SIGTERM)
-            #expect(try session.shell.wait(within: 3) == .code(128 + SIGTERM))
+            #expect(try session.shell.wait() == .code(128 + SIGTERM))
             #expect(!session.exists("ran"))
         }
 
@@ -217,12 +228,12 @@ extension ProcessTests {
         @Test(.enabled(if: NetworkNamespaces.isWanted, "needs root"))
         func aProcessThatCannotBeKilledIsReported() throws {
             let session = try start(
-                "exec setpriv --bounding-set -kill $LOCK sh -c 'setpriv --reuid 65534 sleep 60 & note other $!; wait'",
-                false)
+                "exec setpriv --bounding-set -kill $LOCK sh -c 'setpriv --reuid 65534 sleep 600 & note other $!; wait'",
+                false, with: lockCommand(ttl: 5))
             let other = try session.process("other")
-            try poll(within: 5, for: "sleep") { TextFile.read("/proc/\(other)/comm") == "sleep\n" ? () : nil }
+            try poll(for: "sleep") { TextFile.read("/proc/\(other)/comm") == "sleep\n" ? () : nil }
             _ = try node.process.client().request("DELETE", "/raw/job")
-            #expect(try session.shell.wait(within: 5) == .code(4))
+            #expect(try session.shell.wait() == .code(4))
             #expect(session.shell.errors.contains("cannot kill process \(other) (sleep)"))
             #expect(!session.shell.errors.contains("was stopped"))
         }

@@ -53,22 +53,20 @@ extension ProcessTests {
             try await waitForTickets(2)
             dead[0].kill()
             dead[1].signal(SIGSTOP)
-            let waiter = Task {
-                try await newClient().withLock("lock", wait: .seconds(20)) { _ in ContinuousClock.now }
-            }
+            // The others' tickets would expire only after an hour.
+            let waiter = Task { try await newClient().withLock("lock", wait: .seconds(hangTimeout)) { _ in true } }
             try await waitForTickets(3)
-            let start = ContinuousClock.now
             try await db.delete("lock")
-            #expect(try await waiter.value - start < .seconds(5))
+            #expect(try await waiter.value)
             // Having lost its place does not cost it its turn.
             dead[1].signal(SIGCONT)
-            #expect(try dead[1].wait(within: 10) == .code(0))
+            #expect(try dead[1].wait() == .code(0))
         }
 
         @Test func aNameTooLongForATicketStillLocks() async throws {
             let name = String(repeating: "a", count: 4_096)
             try await db.put(name, "someone", expires: .after(.seconds(1)))
-            #expect(try await db.withLock(name, wait: .seconds(10)) { _ in true })
+            #expect(try await db.withLock(name, wait: .seconds(hangTimeout)) { _ in true })
         }
 
         @Test func locksWhoseNamesOverlapHaveSeparateQueues() async throws {
@@ -76,8 +74,9 @@ extension ProcessTests {
             let waiter = Task { try await newClient().withLock("a/0") { _ in } }
             defer { waiter.cancel() }
             try await waitForTickets(1)
-            let time = try await ContinuousClock().measure { try await db.withLock("a") { _ in } }
-            #expect(time < .seconds(5))
+            try await db.withLock("a", wait: .seconds(hangTimeout)) { _ in }
+            // In a shared queue, the ticket ahead would have been evicted as that of a dead waiter.
+            try await waitForTickets(1)
         }
     }
 }

@@ -41,7 +41,7 @@ extension ProcessTests {
             wiped.kill()
             wiped.wipe()
             if trap != .leaderHasNotNoticed {
-                _ = try poll(within: 5, for: "\(survivor.nodeName) alone") {
+                _ = try poll(for: "\(survivor.nodeName) alone") {
                     survivor.readiness()?.text.contains("no leader is known") == true ? true : nil
                 }
             }
@@ -64,7 +64,7 @@ extension ProcessTests {
                     of: again, "waiting to be recorded by the leader",
                     "this store is empty but the cluster has data; it does not vote until the leader has recorded it")
             case .survivorDiesBeforeJoin:
-                _ = try poll(within: 5, for: "a reason; its log:\n\(again.log)") {
+                _ = try poll(for: "a reason; its log:\n\(again.log)") {
                     again.log.contains("cannot ask a member to join") ? true : nil
                 }
                 #expect(survivor.log.contains("no majority has confirmed the membership"))
@@ -107,7 +107,7 @@ extension ProcessTests {
                 try cluster.add(node, at: port.replication)
                 try cluster.waitForVoter(node)
             }
-            #expect(try nodes[0].client().request("PUT", "/kv/YQ", body: #"{"value":"eA=="}"#).status == 200)
+            try cluster.putAtLeader("/kv/YQ", body: #"{"value":"eA=="}"#)
 
             nodes[0].kill()
             for name in ["wal", "sstables"] {

@@ -33,7 +33,7 @@ extension ProcessTests {
         }
 
         private static func expectRead(_ node: NodeProcess, _ value: String) throws {
-            let read = try poll(within: 20, for: "a read at \(node.nodeName); its log:\n\(node.log)") {
+            let read = try poll(for: "a read at \(node.nodeName); its log:\n\(node.log)") {
                 try node.requireRunning()
                 return (try? node.client(timeout: 2).request("GET", "/kv/YQ")).flatMap { $0.status == 200 ? $0 : nil }
             }
@@ -41,9 +41,7 @@ extension ProcessTests {
         }
 
         private static func write(_ cluster: ClusterProcess, _ value: String) throws {
-            let leader = try cluster.waitForLeader()
-            #expect(
-                try leader.client().request("PUT", "/kv/YQ", body: #"{"value":"\#(value)"}"#).status == 200)
+            try cluster.putAtLeader("/kv/YQ", body: #"{"value":"\#(value)"}"#)
         }
 
         /// A joining node is removed and re-added before it receives the log. It detects this automatically.
@@ -55,14 +53,14 @@ extension ProcessTests {
                 "node4", api: Ports.take(), in: directory, ["-join", "127.0.0.1:\(member.port)"])
             defer { node.kill() }
             try node.start()
-            try poll(within: 20, for: "a greeting; its log:\n\(node.log)") { member.hasMet(4) ? () : nil }
+            try poll(for: "a greeting; its log:\n\(node.log)") { member.hasMet(4) ? () : nil }
             member.readmit(as: 9)
-            try poll(within: 20, for: "one of the new member") { member.hasMet(9) ? () : nil }
+            try poll(for: "one of the new member") { member.hasMet(9) ? () : nil }
             #expect(node.log.contains("the cluster has removed this node and added it again"))
             // It is still the same process, and shuts down normally.
             try node.requireRunning()
             node.signal(SIGTERM)
-            #expect(try node.waitForExit(within: 10) == .code(0))
+            #expect(try node.waitForExit() == .code(0))
         }
 
         /// All nodes restart with a `-cluster` that lists none of them, and the wrong port.
@@ -73,7 +71,7 @@ extension ProcessTests {
             try first.start()
             try Self.write(first, "eA==")
             for node in first.nodes { node.signal(SIGTERM) }
-            for node in first.nodes { #expect(try node.waitForExit(within: 10) == .code(0)) }
+            for node in first.nodes { #expect(try node.waitForExit() == .code(0)) }
 
             let other = Ports.take(3).map { "127.0.0.1:\($0)" }.joined(separator: ",")
             let again = ClusterProcess(
@@ -107,7 +105,7 @@ extension ProcessTests {
                     [
                         "-addr", "127.0.0.1:\(machine.api[1])", "-node-id", "node7", "-wal-path", directory + "/wal",
                         "-sstable-dir", directory + "/sstables",
-                    ] + flags, within: 10)
+                    ] + flags)
                 #expect(run.exit == .code(64))
                 #expect(
                     run.errors.contains("the member node2") && run.errors.contains("-node-id node7"), "\(run.errors)")
@@ -125,7 +123,7 @@ extension ProcessTests {
             ]
             let cluster = ClusterProcess(nodes, in: machine.directory)
             for node in nodes { try node.start() }
-            _ = try poll(within: 20, for: "words of both; the second logged:\n\(nodes[1].log)") {
+            _ = try poll(for: "words of both; the second logged:\n\(nodes[1].log)") {
                 nodes[1...].allSatisfy { $0.log.contains("has this node's own -node-id") } ? true : nil
             }
             usleep(1_500_000)
@@ -158,7 +156,7 @@ extension ProcessTests {
                 let command = "vikdb add node4 127.0.0.1:\(port)"
                 let before = joiner.log.count
                 try joiner.start()
-                _ = try poll(within: 10, for: "the command; the log:\n\(joiner.log)") {
+                _ = try poll(for: "the command; the log:\n\(joiner.log)") {
                     joiner.log.dropFirst(before).contains(command) ? true : nil
                 }
                 usleep(1_000_000)
@@ -170,7 +168,7 @@ extension ProcessTests {
                 #expect(lines.count { $0.contains("vikdb add") } == 1)
                 #expect(lines.count { $0.contains("Connection refused") } == 1)
                 joiner.signal(signal)
-                #expect(try joiner.waitForExit(within: 5) == .code(0))
+                #expect(try joiner.waitForExit() == .code(0))
             }
             #expect(cluster.nodes[1].log.contains("node4 asks to join"))
         }
@@ -203,7 +201,7 @@ extension ProcessTests {
 
             // The identity is now stored, so the node does not ask again.
             joiner.signal(SIGTERM)
-            #expect(try joiner.waitForExit(within: 10) == .code(0))
+            #expect(try joiner.waitForExit() == .code(0))
             try joiner.start()
             try Self.expectRead(joiner, "eA==")
             let asked = joiner.log.split(separator: "\n").count { $0.contains("the cluster knows this node") }
@@ -213,14 +211,14 @@ extension ProcessTests {
         /// All members announce the same API address. Each logs a warning, and followers explain the problem to
         /// clients.
         @Test func sharedAPIAddressIsReportedInLogsErrorsAndTheMemberList() throws {
-            let cluster = ClusterProcess(flags: ["-advertise-addr", "127.0.0.1:9"])
+            let cluster = ClusterProcess(flags: ["-advertise-addr", "127.0.0.1:9"] + ClusterProcess.stableLeaderFlags)
             defer { extendLifetime(cluster) }
             try cluster.start()
             let leader = try cluster.waitForLeader()
             let key = "key".pathKey
             for node in cluster.nodes {
                 let warning = "two members announce the same API address"
-                _ = try poll(within: 10, for: "warnings; the log:\n\(node.log)") {
+                _ = try poll(for: "warnings; the log:\n\(node.log)") {
                     node.log.components(separatedBy: warning).count == 3 ? true : nil
                 }
                 let answer = try node.client().request("PUT", "/kv/\(key)", body: #"{"value":"eA=="}"#)

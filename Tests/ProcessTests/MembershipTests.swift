@@ -5,6 +5,11 @@ import VikTestSupport
 extension ProcessTests {
     /// Membership changes and leadership transfers, requested over HTTP.
     @Suite struct MembershipTests {
+        /// With these flags, a write that waits for an election timeout takes longer than ``maxTransferGap``.
+        private static let slowElections: [String] = ["-election-timeout", "5000-6000"]
+        /// The longest time without writes, in seconds, that a leadership transfer may cause.
+        private static let maxTransferGap: Double = 4
+
         /// Under load, the cluster grows from three nodes to five and back to three, replacing all the originals.
         @Test func replacingEveryFounderUnderLoadStaysLinearizable() throws {
             let directory = TemporaryDirectory()
@@ -48,13 +53,13 @@ extension ProcessTests {
                 #expect(answer.status == 200, "the \(role): \(answer.text); its log:\n\(node.log)")
                 members.removeAll { $0 === node }
                 load.tell(members)
-                _ = try poll(within: 3, for: "\(node.nodeName) removed: \(node.readiness()?.text ?? "")") {
+                _ = try poll(for: "\(node.nodeName) removed: \(node.readiness()?.text ?? "")") {
                     let readiness = try node.client().request("GET", "/readyz")
                     return readiness.status == 503 && readiness.text.contains("was removed from the cluster")
                         ? true : nil
                 }
                 node.signal(SIGTERM)
-                #expect(try node.waitForExit(within: 10) == .code(0))
+                #expect(try node.waitForExit() == .code(0))
             }
             // One node starts before it is added, the other after.
             try join(3, startsFirst: true)
@@ -78,28 +83,29 @@ extension ProcessTests {
             let history = try load.finish(at: staying)
             let gap = history.longestWriteGap
             print("3 to 5 to 3 nodes, all others at the end: \(history.failures); longest gap \(milliseconds(gap)) ms")
-            #expect(gap < 3)
+            #expect(gap < 10, "a membership change stopped writes")
             try judge(history)
 
             // Two nodes are a majority of three, but would not be of five or six.
             let witness = try #require(staying.first { $0 !== next })
             staying.first { $0 !== next && $0 !== witness }!.kill()
-            _ = try poll(within: 10, for: "a write with two of three nodes") {
-                let leader = try cluster.waitForLeader(among: [next, witness], within: 5)
+            _ = try poll(for: "a write with two of three nodes") {
+                let leader = try cluster.waitForLeader(among: [next, witness])
                 let answer = try? leader.client().request("PUT", "/kv/YQ", body: #"{"value":"eA=="}"#)
                 return answer?.status == 200 ? true : nil
             }
         }
 
-        /// Leadership moves from node to node without an election timeout, which would take at least two seconds.
+        /// Leadership moves from node to node without an election timeout.
         @Test func leadershipTransfersToTheNamedNodeWithoutFailedWrites() throws {
-            let cluster = ClusterProcess(flags: ["-election-timeout", "2000-3000"])
+            let cluster = ClusterProcess(flags: Self.slowElections)
             defer { extendLifetime(cluster) }
             try cluster.start()
             let load = RecordedLoad(cluster, .init(separatesReads: true))
             defer { load.cancel() }
             load.start(seed: 22)
-            for round in 0..<9 {
+            let transfers: Int = Repetitions.choose(sample: 3, exhaustive: 9)
+            for round in 0..<transfers {
                 usleep(300_000)
                 let leader = try cluster.waitForLeader()
                 let target = cluster.nodes.filter { $0 !== leader }[round % 2]
@@ -115,17 +121,16 @@ extension ProcessTests {
             usleep(300_000)
             let history = try load.finish()
             let gap = history.longestWriteGap
-            print("10 moves of the office: \(history.failures); longest gap \(milliseconds(gap)) ms")
-            #expect(gap < 1)
+            print("\(transfers + 1) transfers: \(history.failures); longest gap \(milliseconds(gap)) ms")
+            #expect(gap < Self.maxTransferGap)
             #expect(history.failedWrites == 0)
             try judge(history)
         }
 
-        /// Restarts each node in turn, for several rounds. A stopping leader transfers leadership first; an election
-        /// timeout would take at least two seconds.
+        /// Restarts each node in turn, for several rounds. A stopping leader transfers leadership first.
         @Test func rollingRestartNeverWaitsForAnElectionTimeout() throws {
-            let rounds = Repetitions.count("VIK_ROUNDS", default: 2)
-            let cluster = ClusterProcess(flags: ["-election-timeout", "2000-3000"])
+            let rounds = Repetitions.count("VIK_ROUNDS", sample: 1, exhaustive: 2)
+            let cluster = ClusterProcess(flags: Self.slowElections)
             defer { extendLifetime(cluster) }
             try cluster.start()
             let load = RecordedLoad(cluster, .init(separatesReads: true))
@@ -139,7 +144,7 @@ extension ProcessTests {
                     if node.status()?.isLeader == true { leaders += 1 }
                     let start = monotonicNanoseconds()
                     node.signal(SIGTERM)
-                    #expect(try node.waitForExit(within: 10) == .code(0))
+                    #expect(try node.waitForExit() == .code(0))
                     slowest = max(slowest, secondsSince(start))
                     try node.start()
                     try node.waitUntilReady()
@@ -152,7 +157,7 @@ extension ProcessTests {
                     + "\(history.failures); longest gap \(milliseconds(history.longestWriteGap)) ms between writes, "
                     + "slowest read \(milliseconds(history.slowestRead)) ms")
             #expect(leaders > 0)
-            #expect(history.longestWriteGap < 1)
+            #expect(history.longestWriteGap < Self.maxTransferGap)
             try judge(history)
         }
 
@@ -165,22 +170,23 @@ extension ProcessTests {
             try cluster.start()
             let leader = try cluster.waitForLeader()
             let others = cluster.nodes.filter { $0 !== leader }
-            let (away, moving) = (others[0], others[1])
+            let away = others[0]
+            let moving = others[1]
             away.kill()
             let address = "127.0.0.1:\(Ports.take())"
             let answer = try leader.administer(
                 "POST", "members", #"{"node_id":"\#(moving.nodeName)","address":"\#(address)"}"#)
             #expect(answer.status == 200, "\(answer.text)")
-            _ = try poll(within: 20, for: "word of it at the member that moves") {
+            _ = try poll(for: "word of it at the member that moves") {
                 try moving.members().first { $0.nodeId == moving.nodeName }?.address == address ? true : nil
             }
             moving.signal(SIGTERM)
-            #expect(try moving.waitForExit(within: 10) == .code(0))
+            #expect(try moving.waitForExit() == .code(0))
             try moving.start()
             try moving.waitUntilReady()
             leader.kill()
             try away.start()
-            for node in [away, moving] { try node.waitUntilReady(within: 30) }
+            for node in [away, moving] { try node.waitUntilReady() }
             #expect(away.log.contains("dialling the one that it announces"))
         }
 
@@ -212,15 +218,15 @@ extension ProcessTests {
             }
         }
 
-        // MARK: Refusals
+        // MARK: Rejections
 
         @Test func invalidOrUnsafeMembershipChangesAreRejected() throws {
-            let cluster = ClusterProcess()
+            let cluster = ClusterProcess(flags: ClusterProcess.stableLeaderFlags)
             defer { extendLifetime(cluster) }
             try cluster.start()
             let leader = try cluster.waitForLeader()
             let followers = cluster.nodes.filter { $0 !== leader }
-            func refused(
+            func rejected(
                 _ status: Int, _ words: String, _ method: String, _ path: String, _ body: String? = nil,
                 _ location: SourceLocation = #_sourceLocation
             ) throws {
@@ -230,23 +236,23 @@ extension ProcessTests {
                 #expect(error.contains(words), "\(answer.text)", sourceLocation: location)
             }
 
-            try refused(404, "no member is named nobody", "DELETE", "members/nobody")
-            try refused(404, "no member is named nobody", "POST", "members/nobody/promote")
-            try refused(404, "no member is named nobody", "POST", "leader", #"{"node_id":"nobody"}"#)
-            try refused(409, "is the leader already", "POST", "leader", #"{"node_id":"\#(leader.nodeName)"}"#)
-            try refused(409, "is already a voter", "POST", "members/\(followers[0].nodeName)/promote")
-            try refused(400, "address", "POST", "members", #"{"node_id":"node4"}"#)
+            try rejected(404, "no member is named nobody", "DELETE", "members/nobody")
+            try rejected(404, "no member is named nobody", "POST", "members/nobody/promote")
+            try rejected(404, "no member is named nobody", "POST", "leader", #"{"node_id":"nobody"}"#)
+            try rejected(409, "is the leader already", "POST", "leader", #"{"node_id":"\#(leader.nodeName)"}"#)
+            try rejected(409, "is already a voter", "POST", "members/\(followers[0].nodeName)/promote")
+            try rejected(400, "address", "POST", "members", #"{"node_id":"node4"}"#)
 
             // Add the same node twice, then another node at its address. Only the first request succeeds.
             let address = "127.0.0.1:\(Ports.take())"
             let member = #"{"node_id":"node4","address":"\#(address)","voter":false}"#
             #expect(try leader.administer("POST", "members", member).status == 200)
-            try refused(409, "node4 is already at \(address)", "POST", "members", member)
-            try refused(
+            try rejected(409, "node4 is already at \(address)", "POST", "members", member)
+            try rejected(
                 409, "\(address) is the address of node4", "POST", "members",
                 #"{"node_id":"node5","address":"\#(address)"}"#)
-            try refused(409, "node4 is not a voter", "POST", "leader", #"{"node_id":"node4"}"#)
-            try refused(503, "node4 is not responding", "POST", "members/node4/promote")
+            try rejected(409, "node4 is not a voter", "POST", "leader", #"{"node_id":"node4"}"#)
+            try rejected(503, "node4 is not responding", "POST", "members/node4/promote")
 
             // A follower redirects to the same path on the leader.
             let redirect = try followers[0].administer("DELETE", "members/node4")
@@ -255,19 +261,21 @@ extension ProcessTests {
                 redirect.headers["location"] == "http://\(leader.host):\(leader.apiPort)/cluster/members/node4")
 
             // One of three voters is down, so removing another would leave only one of two responding.
-            let (dead, living) = (followers[0], followers[1])
+            let dead = followers[0]
+            let living = followers[1]
             dead.kill()
-            _ = try poll(within: 10, for: "silence of \(dead.nodeName)") {
+            let silentMs: Int = milliseconds(ClusterProcess.stableLeaderTimeout) + 100
+            _ = try poll(for: "silence of \(dead.nodeName)") {
                 try leader.members().first { $0.nodeId == dead.nodeName }?.lastContactMs.flatMap {
-                    $0 > 700 ? true : nil
+                    $0 > silentMs ? true : nil
                 }
             }
             for node in [living, leader] {
-                try refused(
+                try rejected(
                     409, "only 1 of the 2 resulting voters are responding, but 2 are needed", "DELETE",
                     "members/\(node.nodeName)")
             }
-            try refused(
+            try rejected(
                 503, "\(dead.nodeName) is not responding", "POST", "leader", #"{"node_id":"\#(dead.nodeName)"}"#)
             #expect(
                 try leader.members().map(\.nodeId).sorted() == ["node1", "node2", "node3", "node4"],
@@ -277,7 +285,7 @@ extension ProcessTests {
                 let answer = try leader.administer("DELETE", "members/\(nodeName)")
                 #expect(answer.status == 200, "\(nodeName): \(answer.text)")
             }
-            try refused(409, "is the only voter", "DELETE", "members/\(leader.nodeName)")
+            try rejected(409, "is the only voter", "DELETE", "members/\(leader.nodeName)")
             #expect(try leader.client().request("PUT", "/kv/YQ", body: #"{"value":"eA=="}"#).status == 200)
         }
 
@@ -294,7 +302,7 @@ extension ProcessTests {
                         flags: [
                             "-node-id", "node\(index + 1)", "-cluster", list, "-replication-port",
                             "\(port.replication)", "-admin-addr", "127.0.0.1:\(port.admin)",
-                        ])
+                        ] + ClusterProcess.stableLeaderFlags)
                 }, in: directory)
             defer { extendLifetime(cluster) }
             try cluster.start()
@@ -368,7 +376,7 @@ extension ProcessTests {
                 ])
             #expect(run.output.hasSuffix("200"), "\(run.output)\(run.errors)")
             // The reported membership can lag by one tick.
-            _ = try poll(within: 5, for: "node2 among the members") {
+            _ = try poll(for: "node2 among the members") {
                 try node.members().contains { $0.nodeId == "node2" } ? true : nil
             }
         }

@@ -22,36 +22,51 @@ extension ProcessTests {
                 }, in: directory)
             defer { extendLifetime(cluster) }
             try cluster.start()
-            let first = try cluster.waitForLeader()
-            for follower in cluster.nodes where follower !== first {
-                let answer = try follower.client().request("DELETE", "/kv/YQ")
-                #expect(answer.status == 307)
-                #expect(answer.headers["location"] == "http://\(first.host):8080/kv/YQ")
-            }
+            try Self.waitForRedirectsToTheLeader(in: cluster)
 
             let load = RecordedLoad(cluster)
             defer { load.cancel() }
             load.start(seed: 3)
-            usleep(500_000)
+            try load.waitForSuccesses(100)
+            let (first, term) = try poll(for: "a leader and its term") { () throws -> (NodeProcess, UInt64)? in
+                let leader = try cluster.waitForLeader()
+                guard let status = leader.status(), status.isLeader == true, let term = status.term else { return nil }
+                return (leader, term)
+            }
             let number = cluster.nodes.firstIndex { $0 === first }!
             let others = cluster.nodes.filter { $0 !== first }
             try network.cutOff(number)
-            let second = try cluster.waitForLeader(among: others)
-            #expect(try second.client().request("PUT", "/kv/YQ", body: #"{"value":"eA=="}"#).status == 200)
+            try cluster.putAtLeader("/kv/YQ", body: #"{"value":"eA=="}"#, among: others)
+            // The clients keep sending requests to both sides of the partition.
             usleep(1_000_000)
             try network.heal(number)
-            // The reconnected node becomes a follower and has the writes it missed.
-            _ = try poll(within: 20, for: "\(first.nodeName) following") {
-                first.status().flatMap { $0.isLeader == false ? true : nil }
+            // The reconnected node gives up its term and has the writes it missed.
+            try poll(for: "\(first.nodeName) in a later term") { () -> Void? in
+                let current = first.status()?.term ?? 0
+                return current > term ? () : nil
             }
-            let read = try poll(within: 20, for: "a read at \(first.nodeName)") {
+            let read = try poll(for: "a read at \(first.nodeName)") {
                 (try? first.client().request("GET", "/kv/YQ")).flatMap { $0.status == 503 ? nil : $0 }
             }
             #expect(try read.json().value == "eA==")
 
-            try poll(within: 60, for: "200 successful operations") { load.successCount > 200 ? () : nil }
             let history = try load.finish()
             #expect(LinearizabilityChecker.check(history) == .linearizable)
+        }
+
+        /// Each follower must redirect a write to the leader's own host. An election between two requests is retried.
+        private static func waitForRedirectsToTheLeader(in cluster: ClusterProcess) throws {
+            var locations: [String?] = []
+            try poll(for: "redirects to the leader instead of \(locations)") { () throws -> Void? in
+                let leader = try cluster.waitForLeader()
+                let followers = cluster.nodes.filter { $0 !== leader }
+                locations = try followers.map { follower -> String? in
+                    let response = try follower.client().request("DELETE", "/kv/YQ")
+                    return response.status == 307 ? response.headers["location"] : nil
+                }
+                let expected = "http://\(leader.host):8080/kv/YQ"
+                return locations.allSatisfy { $0 == expected } ? () : nil
+            }
         }
     }
 }

@@ -98,9 +98,10 @@ extension ProcessTests {
                         flags: ["-bootstrap-without", "dead.vikdb.test:8081"])
                 }, in: directory)
             defer { extendLifetime(cluster) }
-            // Each lookup takes ten seconds.
+            // Each lookup takes a minute, so a step that waits for one exceeds this limit.
+            let limit: Double = 40
             for node in cluster.nodes { try node.start() }
-            _ = try cluster.waitForLeader(within: 9.5)
+            _ = try cluster.waitForLeader(within: limit)
             for node in cluster.nodes {
                 node.kill()
                 try node.start()
@@ -108,13 +109,13 @@ extension ProcessTests {
                 var takeovers = Takeovers()
                 let start = monotonicNanoseconds()
                 try takeovers.waitForWrite(at: [node, other], "again")
-                #expect(secondsSince(start) < 8)
-                try node.waitUntilReady(within: 8)
+                #expect(secondsSince(start) < limit)
+                try node.waitUntilReady(within: limit)
             }
             // Nodes shut down even while lookups hang.
             for node in cluster.nodes {
                 node.signal(SIGTERM)
-                #expect(try node.waitForExit(within: 8) == .code(0))
+                #expect(try node.waitForExit(within: limit) == .code(0))
             }
         }
 
@@ -140,7 +141,7 @@ extension ProcessTests {
             usleep(4_000_000)
             try node.requireRunning()
             try network.mend(.blackhole, from: 0, to: network.ownAddress)
-            try asking.wait(within: 25)
+            try asking.wait()
             try node.requireRunning()
             #expect(status.value == 200, "the answer comes through in the end")
             #expect(node.status() != nil)
@@ -167,7 +168,7 @@ extension ProcessTests {
             usleep(4_000_000)
             try network.mend(.blackhole, from: 1, to: network.address(0))
             #expect(
-                try benchmark.wait(within: 60) == .code(0), "\(TextFile.read(node.directory + "/benchmark.err"))")
+                try benchmark.wait() == .code(0), "\(TextFile.read(node.directory + "/benchmark.err"))")
         }
 
         /// A single node, on machine 0.
@@ -178,7 +179,7 @@ extension ProcessTests {
                 prefix: try network.prefix(0), flags: ["-addr", ":8080"])
             let cluster = ClusterProcess([node], in: directory)
             try node.start()
-            try node.waitUntilServing()
+            try node.waitUntilReady()
             return cluster
         }
 

@@ -21,7 +21,8 @@ extension ProcessTests {
             func node(_ number: Int, _ flags: [String], port: Int = Ports.take()) -> NodeProcess {
                 let node = NodeProcess(
                     nodeName: "node\(number)", apiPort: Ports.take(), directory: "\(directory.path)/node\(number)",
-                    flags: ["-node-id", "node\(number)", "-replication-port", "\(port)"] + flags)
+                    flags: ["-node-id", "node\(number)", "-replication-port", "\(port)"] + flags
+                        + ClusterProcess.stableLeaderFlags)
                 nodes.append(node)
                 ports.append(port)
                 return node
@@ -38,7 +39,7 @@ extension ProcessTests {
                 try second.waitUntilReady()
                 try cluster.add(joiner, at: ports[2], asVoter: false)
                 let added = try #require(first.status()?.lastIndex)
-                _ = try poll(within: 5, for: "\(joiner.nodeName) committed as far as \(second.nodeName) knows") {
+                _ = try poll(for: "\(joiner.nodeName) committed as far as \(second.nodeName) knows") {
                     second.status()?.commitIndex == added ? true : nil
                 }
             }
@@ -65,7 +66,7 @@ extension ProcessTests {
             try stage.add(second, joiner, to: cluster)
             try joiner.start()
             // Pause it once it has its id but before it listens, so that no peer has contacted it yet.
-            _ = try poll(within: 10, everyMilliseconds: 1, for: "an answer; its log:\n\(joiner.log)") {
+            _ = try poll(everyMilliseconds: 1, for: "an answer; its log:\n\(joiner.log)") {
                 joiner.log.contains("the cluster knows this node") ? true : nil
             }
             joiner.signal(SIGSTOP)
@@ -107,7 +108,7 @@ extension ProcessTests {
             try second.start()
             try second.waitUntilServing()
             try joiner.start()
-            _ = try poll(within: 10, for: "no answer; its log:\n\(joiner.log)") {
+            _ = try poll(for: "no answer; its log:\n\(joiner.log)") {
                 joiner.log.contains("cannot ask a member to join") ? true : nil
             }
             first.signal(SIGCONT)
@@ -116,7 +117,7 @@ extension ProcessTests {
 
         private static func expectJoined(_ node: NodeProcess, following leader: NodeProcess) throws {
             let start = monotonicNanoseconds()
-            try node.waitUntilReady(within: 10)
+            try node.waitUntilReady()
             print("\(node.nodeName) follows \(leader.nodeName) after \(milliseconds(secondsSince(start))) ms")
             #expect(leader.status()?.isLeader == true)
             #expect(try node.client().request("GET", "/kv/YQ").json().value == "eA==")

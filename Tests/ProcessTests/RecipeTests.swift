@@ -34,42 +34,59 @@ extension ProcessTests {
             at port: Int
         ) throws {
             let blocks = blocks(in: page)
-            try #require(blocks.count >= 6)
+            try #require(blocks.count >= 2)
             let directory = TemporaryDirectory()
             defer { extendLifetime(directory) }
             let mark = "-- next"
             let script = blocks.map(\.script).joined(separator: "echo '\(mark)'\n")
                 .replacing("localhost:8080", with: "127.0.0.1:\(port)")
-            TextFile.write(setUp + script, to: directory.path + "/recipes.sh")
-            let run = try Finished("/bin/sh", ["-c", "cd \(directory.path) && sh recipes.sh"], within: 60)
+            let environment = """
+                ln -s \(Program.vikdb) .; PATH=$PWD:$PATH:/usr/sbin; export VIKDB_ENDPOINTS=127.0.0.1:\(port)
+
+                """
+            TextFile.write(environment + setUp + script, to: directory.path + "/recipes.sh")
+            let run = try Finished("/bin/sh", ["-c", "cd \(directory.path) && sh recipes.sh"], within: 180)
             #expect(run.exit == .code(0), "\(run.errors)")
             #expect(run.output == blocks.map(\.output).joined(separator: mark + "\n"), "\(run.errors)")
         }
 
-        @Test(arguments: [0, 1, 2]) func everyRecipePrintsItsDocumentedOutput(at node: Int) throws {
-            let cluster = ClusterProcess()
+        /// Indexes into ``followersFirst(in:)``. The sample is a follower, where requests have the longest way.
+        private static let nodes: [Int] = Repetitions.choose(sample: [0], exhaustive: [0, 1, 2])
+
+        private static func followersFirst(in cluster: ClusterProcess) throws -> [NodeProcess] {
+            let leader = try cluster.waitForLeader()
+            return cluster.nodes.filter { $0 !== leader } + [leader]
+        }
+
+        @Test(arguments: nodes) func everyRecipePrintsItsDocumentedOutput(at node: Int) throws {
+            let cluster = ClusterProcess(flags: ClusterProcess.stableLeaderFlags)
             defer { extendLifetime(cluster) }
             try cluster.start()
             for node in cluster.nodes { try node.waitUntilReady() }
-            try Self.run(at: cluster.nodes[node].apiPort)
+            try Self.run(at: Self.followersFirst(in: cluster)[node].apiPort)
         }
 
-        @Test(arguments: [0, 1, 2]) func everyTokenRecipePrintsItsDocumentedOutput(at node: Int) throws {
-            let secured = try SecuredCluster()
+        @Test(arguments: nodes) func everyTokenRecipePrintsItsDocumentedOutput(at node: Int) throws {
+            let secured = try SecuredCluster(flags: ClusterProcess.stableLeaderFlags)
             defer { extendLifetime(secured) }
             let page = TextFile.read(Repository.root + "/docs/security.md")
-            let section = try #require(page.split(separator: "\n## ").first { $0.hasPrefix("Tokens\n") })
-            let port = secured.cluster.nodes[node].apiPort
-            let setUp = """
-                ln -s \(Program.vikdb) \(secured.rootTokenFile) .; PATH=$PWD:$PATH; export VIKDB_ENDPOINTS=127.0.0.1:\(port)
-
-                """
+            let section = try #require(page.split(separator: "\n## ").first { $0.hasPrefix("Access tokens\n") })
+            let port = try Self.followersFirst(in: secured.cluster)[node].apiPort
+            let setUp = "ln -s \(secured.rootTokenFile) .\n"
             try Self.run(section, after: setUp, at: port)
+        }
+
+        @Test func everyReloadingRecipePrintsItsDocumentedOutput() throws {
+            let node = try SingleNode()
+            defer { extendLifetime(node) }
+            let page = TextFile.read(Repository.root + "/docs/reloading.md")
+                .replacing("127.0.0.1:8000", with: "127.0.0.1:\(Ports.take())")
+            try Self.run(page[...], at: node.process.apiPort)
         }
 
         /// Clients reach the cluster only through a proxy, configured as in docs/operations.md.
         @Test func everyRecipeWorksBehindAProxy() throws {
-            let cluster = ClusterProcess(flags: ["-forward-writes"])
+            let cluster = ClusterProcess(flags: ["-forward-writes"] + ClusterProcess.stableLeaderFlags)
             try cluster.start()
             for node in cluster.nodes { try node.waitUntilReady() }
             let proxy = try NginxProxy(before: cluster)

@@ -3,7 +3,7 @@ import Testing
 import VikTestSupport
 
 extension ProcessTests {
-    /// The commands of docs/backup-and-recovery.md that need another store.
+    /// The commands of docs/migrating.md that need another store.
     @Suite struct RedisImportTests {
         /// Mimics `redis-cli` for a string, a list, and a string deleted since the scan.
         private static let redis = #"""
@@ -20,9 +20,9 @@ extension ProcessTests {
             """#
 
         @Test func documentedRedisImportCopiesOnlyStringsByteForByte() throws {
-            let page = TextFile.read(Repository.root + "/docs/backup-and-recovery.md")
+            let page = TextFile.read(Repository.root + "/docs/migrating.md")
             let start = try #require(page.firstRange(of: "# from Redis")).lowerBound
-            let end = try #require(page[start...].firstRange(of: "\n\n")).lowerBound
+            let end = try #require(page[start...].firstRange(of: "\n```")).lowerBound
             let recipe = page[start..<end]
             let single = try SingleNode()
             let directory = TemporaryDirectory()

@@ -6,6 +6,9 @@ extension ProcessTests {
     /// Stale directories that reappear: from a replaced machine, or from an older copy of the same node.
     @Suite struct ReplacedStoreTests {
         private static let names = ["wal", "sstables"]
+        /// The seconds in which a rejected node would start an election, or dial again once the store on record
+        /// counts as silent.
+        private static let secondsToDisrupt: Double = 2 * ClusterProcess.stableLeaderTimeout
 
         /// Moves a stopped node's directories aside.
         private static func shelve(_ node: NodeProcess, as tag: String) {
@@ -38,7 +41,7 @@ extension ProcessTests {
         }
 
         private static func filledCluster() throws -> (cluster: ClusterProcess, filling: Filling) {
-            let cluster = ClusterProcess()
+            let cluster = ClusterProcess(flags: ClusterProcess.stableLeaderFlags)
             try cluster.start()
             for node in cluster.nodes { try node.waitUntilReady() }
             let filling = Filling(cluster)
@@ -55,7 +58,8 @@ extension ProcessTests {
         /// - Returns: the number of successful writes, and the error responses.
         private static func writes(at leader: NodeProcess, for seconds: Double) throws -> (good: Int, bad: [String]) {
             let client = leader.client()
-            var (good, bad) = (0, [String]())
+            var good = 0
+            var bad = [String]()
             let start = monotonicNanoseconds()
             while secondsSince(start) < seconds {
                 let answer = try client.request("PUT", "/kv/\("load".pathKey)", body: #"{"value":"eA=="}"#)
@@ -65,9 +69,8 @@ extension ProcessTests {
             return (good, bad)
         }
 
-        private static func waitUntilRefused(_ node: NodeProcess) throws {
+        private static func waitUntilRejected(_ node: NodeProcess) throws {
             _ = try poll(
-                within: 10,
                 for: "\(node.nodeName) refused: \(node.readiness()?.text ?? "no answer"); its log:\n\(node.log)"
             ) {
                 try node.requireRunning()
@@ -88,17 +91,19 @@ extension ProcessTests {
             Self.shelve(node, as: "old")
             try node.start()
             try node.waitUntilReady()
-            let (term, configurations) = (try Self.term(of: leader), try Self.configurationEntries(of: leader))
+            let term = try Self.term(of: leader)
+            let configurations = try Self.configurationEntries(of: leader)
 
-            var (good, refused) = (0, 0)
+            var good = 0
+            var rejected = 0
             for _ in 0..<2 {
                 node.kill()
                 Self.shelve(node, as: "new")
                 Self.putBack(node, from: "old")
                 try node.start()
-                try Self.waitUntilRefused(node)
-                refused += 1
-                let load = try Self.writes(at: leader, for: 1)
+                try Self.waitUntilRejected(node)
+                rejected += 1
+                let load = try Self.writes(at: leader, for: Self.secondsToDisrupt)
                 #expect(load.bad.isEmpty, "\(load.bad.first ?? "")")
                 good += load.good
                 node.kill()
@@ -112,7 +117,7 @@ extension ProcessTests {
             }
             #expect(try Self.term(of: leader) == term)
             #expect(try Self.configurationEntries(of: leader) == configurations && configurations > 0)
-            print("\(good) writes, none failed, term \(term) throughout, refused \(refused) times")
+            print("\(good) writes, none failed, term \(term) throughout, refused \(rejected) times")
             #expect(leader.log.contains("shows other directories than those on record for this member"))
             #expect(node.log.contains("refuses this node: other directories are on record for this member"))
             try cluster.expectEqual(filling.contents, only: "fill")
@@ -121,12 +126,14 @@ extension ProcessTests {
         /// The replacement has a new address, and the old machine returns while the cluster has no vote to spare.
         @Test func replacedMachineDoesNotDisruptItsRunningReplacement() throws {
             let directory = TemporaryDirectory()
-            let (api, replication) = (Ports.take(4), Ports.take(4))
+            let api = Ports.take(4)
+            let replication = Ports.take(4)
             let founders = replication[..<3].map { "127.0.0.1:\($0)" }.joined(separator: ",")
             func node(_ place: Int, nodeName: String, _ how: String, _ tag: String) -> NodeProcess {
                 NodeProcess(
                     nodeName: nodeName, apiPort: api[place], directory: "\(directory.path)/\(tag)",
-                    flags: ["-node-id", nodeName, how, founders, "-replication-port", "\(replication[place])"])
+                    flags: ["-node-id", nodeName, how, founders, "-replication-port", "\(replication[place])"]
+                        + ClusterProcess.stableLeaderFlags)
             }
             let originals = (0..<3).map { node($0, nodeName: "node\($0 + 1)", "-cluster", "node\($0 + 1)") }
             let cluster = ClusterProcess(originals, in: directory)
@@ -134,7 +141,9 @@ extension ProcessTests {
             try cluster.start()
             for one in originals { try one.waitUntilReady() }
             try cluster.moveOffice(to: originals[0])
-            let (leader, third, former) = (originals[0], originals[1], originals[2])
+            let leader = originals[0]
+            let third = originals[1]
+            let former = originals[2]
             former.kill()
             try cluster.add(former, at: replication[3])
             let replacement = node(3, nodeName: "node3", "-join", "replacement")
@@ -145,8 +154,8 @@ extension ProcessTests {
             let term = try Self.term(of: leader)
 
             try former.start()
-            try Self.waitUntilRefused(former)
-            let load = try Self.writes(at: leader, for: 3)
+            try Self.waitUntilRejected(former)
+            let load = try Self.writes(at: leader, for: Self.secondsToDisrupt)
             #expect(load.bad.isEmpty && load.good > 0, "\(load.bad.count) failed: \(load.bad.first ?? "")")
             #expect(try Self.term(of: leader) == term)
             #expect(replacement.readiness()?.status == 200)
@@ -160,31 +169,31 @@ extension ProcessTests {
             let leader = try cluster.waitForLeader()
             let node = cluster.nodes.first { $0 !== leader }!
             node.signal(SIGTERM)
-            #expect(try node.waitForExit(within: 10) == .code(0))
+            #expect(try node.waitForExit() == .code(0))
             try Self.copy(node, to: "copy")
             try node.start()
             try node.waitUntilReady()
             try filling.write(1, keys: 20)
             // Only acknowledged entries count as lost.
-            _ = try poll(within: 10, for: "its acknowledgement of all of it") {
+            _ = try poll(for: "its acknowledgement of all of it") {
                 let status = leader.status()
                 let match = status?.members?.first { $0.nodeId == node.nodeName }?.matchIndex
                 return match == status?.lastIndex && match != nil ? true : nil
             }
             node.signal(SIGTERM)
-            #expect(try node.waitForExit(within: 10) == .code(0))
+            #expect(try node.waitForExit() == .code(0))
             let term = try Self.term(of: leader)
 
             node.wipe()
             Self.putBack(node, from: "copy")
             try node.start()
-            #expect(try node.waitForExit(within: 10) == .code(1))
+            #expect(try node.waitForExit() == .code(1))
             #expect(
                 node.log.contains("vikdb: ") && node.log.contains("its directories are an older copy"), "\(node.log)")
             try leader.waitForLine("a member has lost entries that it had acknowledged")
             // The same happens on every restart.
             try node.start()
-            #expect(try node.waitForExit(within: 10) == .code(1))
+            #expect(try node.waitForExit() == .code(1))
             let load = try Self.writes(at: leader, for: 0.5)
             #expect(load.bad.isEmpty && load.good > 0)
             #expect(try Self.term(of: leader) == term)
@@ -200,9 +209,11 @@ extension ProcessTests {
         @Test func nodeHoldingWritesThatTheMajorityLostStops() throws {
             let (cluster, _) = try Self.filledCluster()
             defer { extendLifetime(cluster) }
-            let (holder, restored, third) = (cluster.nodes[0], cluster.nodes[1], cluster.nodes[2])
+            let holder = cluster.nodes[0]
+            let restored = cluster.nodes[1]
+            let third = cluster.nodes[2]
             restored.signal(SIGTERM)
-            #expect(try restored.waitForExit(within: 10) == .code(0))
+            #expect(try restored.waitForExit() == .code(0))
             try Self.copy(restored, to: "copy")
             try restored.start()
             try restored.waitUntilReady()
@@ -214,11 +225,11 @@ extension ProcessTests {
             let answer = try restored.client().request(
                 "PUT", "/kv/\("lost".pathKey)", body: #"{"value":"bG9zdA=="}"#)
             try #require(answer.status == 200, "\(answer.text)")
-            _ = try poll(within: 10, for: "the write at the holder") {
+            _ = try poll(for: "the write at the holder") {
                 try? holder.client().request("GET", "/kv/\("lost".pathKey)").status == 200 ? true : nil
             }
             holder.signal(SIGTERM)
-            #expect(try holder.waitForExit(within: 10) == .code(0))
+            #expect(try holder.waitForExit() == .code(0))
             restored.kill()
             restored.wipe()
             Self.putBack(restored, from: "copy")
@@ -230,7 +241,7 @@ extension ProcessTests {
 
             try holder.start()
             let client = holder.client(timeout: 1)
-            _ = try poll(within: 20, everyMilliseconds: 1, for: "the holder's end; its log:\n\(holder.log)") {
+            _ = try poll(everyMilliseconds: 1, for: "the holder's end; its log:\n\(holder.log)") {
                 if let read = try? client.request("GET", "/kv/\("lost".pathKey)") {
                     try #require(read.status != 200, "what the leader does not have: \(read.text)")
                 }

@@ -32,10 +32,10 @@ extension ProcessTests {
 
             func waitForAnswers(_ count: Int) throws {
                 let before = answers.value
-                try poll(within: 30, for: "answers") { answers.value >= before + count ? () : nil }
+                try poll(for: "answers") { answers.value >= before + count ? () : nil }
             }
 
-            func wait() throws { try clients.wait(within: 20) }
+            func wait() throws { try clients.wait() }
         }
 
         /// A response announces that a keep-alive connection is closing, so no request is lost.
@@ -47,7 +47,7 @@ extension ProcessTests {
                 defer { load.end.raise() }
                 try load.waitForAnswers(200)
                 node.process.signal(SIGTERM)
-                #expect(try node.process.waitForExit(within: 10) == .code(0))
+                #expect(try node.process.waitForExit() == .code(0))
                 try load.wait()
                 #expect(load.failures.value == [])
                 try node.process.start()
@@ -57,7 +57,7 @@ extension ProcessTests {
 
         /// A rolling restart is invisible to a proxy's clients, even though all are routed to the same node.
         @Test func rollingRestartFailsNoRequestBehindAProxy() throws {
-            let cluster = ClusterProcess(flags: ["-forward-writes"])
+            let cluster = ClusterProcess(flags: ["-forward-writes"] + ClusterProcess.stableLeaderFlags)
             defer { extendLifetime(cluster) }
             try cluster.start()
             let proxy = try NginxProxy(before: cluster)
@@ -66,10 +66,10 @@ extension ProcessTests {
             for node in cluster.nodes {
                 try load.waitForAnswers(200)
                 node.signal(SIGTERM)
-                #expect(try node.waitForExit(within: 10) == .code(0))
+                #expect(try node.waitForExit() == .code(0))
                 try load.waitForAnswers(200)
                 try node.start()
-                try node.waitUntilReady(within: 60)
+                try node.waitUntilReady()
             }
             try load.waitForAnswers(200)
             load.end.raise()

@@ -7,28 +7,32 @@ extension ProcessTests {
     @Suite struct RetriedWriteTests {
         /// Shells increment a counter with curl while leaders are killed, and no increment is applied twice.
         @Test func curlRetriesWithAnIdempotencyKeyApplyOnce() throws {
-            let increments = Repetitions.count("VIK_CURL_INCREMENTS", default: 160)
+            let increments = Repetitions.count("VIK_CURL_INCREMENTS", sample: 30, exhaustive: 160)
+            let incrementsPerKill = 10
+            let kills = max(2, increments / incrementsPerKill)
             let cluster = ClusterProcess()
             defer { extendLifetime(cluster) }
             try cluster.start()
             for node in cluster.nodes { try node.waitUntilReady() }
             let directory = TemporaryDirectory()
             defer { extendLifetime(directory) }
-            let client = try cluster.waitForLeader().client()
-            #expect(try client.request("PUT", "/raw/visits", body: "0").status == 200)
+            try cluster.putAtLeader("/raw/visits", body: "0")
+            // Each shell prints one line for each of its increments.
             let script = """
                 send() { curl -s --retry 20 --retry-all-errors --retry-delay 1 "$@"; }
-                for number in $(seq \(increments / 4)); do
+                while [ -e running ]; do
                   while :; do
-                    count=$(send -D head$1 "$2/raw/visits"); tag=$(sed -n 's/^ETag: //p' head$1 | tail -n 1 | tr -d '\\r')
+                    send -D head$1 -o count$1 "$2/raw/visits"; count=$(cat count$1)
+                    tag=$(sed -n 's/^ETag: //p' head$1 | tail -n 1 | tr -d '\\r')
                     status=$(send -o answer$1 -w '%{http_code}' -X PUT --data-binary $((count + 1)) -H "If-Match: $tag" \\
                       -H "Idempotency-Key: $(cat /proc/sys/kernel/random/uuid)" "$2/raw/visits")
                     case $status in 200) break ;; 412) ;; *) cat answer$1 >&2; exit 1 ;; esac
                   done
-                  grep -q replayed answer$1 && echo replayed
+                  if grep -q replayed answer$1; then echo replayed; else echo applied; fi
                 done
                 exit 0
                 """
+            TextFile.write("", to: directory.path + "/running")
             TextFile.write(script, to: directory.path + "/count.sh")
             let shells = try (0..<4).map { number in
                 try ChildProcess(
@@ -39,20 +43,25 @@ extension ProcessTests {
                     ], logs: "\(directory.path)/shell\(number)")
             }
             defer { for shell in shells { shell.kill() } }
-            var kills = 0
-            while shells.contains(where: { $0.ended == nil }) {
-                usleep(1_500_000)
+            func outcomes() -> [Substring] { shells.flatMap { $0.output.split(separator: "\n") } }
+            func waitForIncrements() throws {
+                let target = outcomes().count + incrementsPerKill
+                try poll(for: "\(target) increments; \(shells.map(\.errors))") { outcomes().count >= target ? () : nil }
+            }
+            for _ in 0..<kills {
+                try waitForIncrements()
                 let leader = try cluster.waitForLeader()
                 leader.kill()
-                kills += 1
                 usleep(300_000)
                 try leader.start()
             }
-            for shell in shells { #expect(try shell.wait(within: 60) == .code(0), "\(shell.errors)") }
-            let replayed = shells.reduce(0) { $0 + $1.output.split(separator: "\n").count }
-            #expect(kills > 1)
-            print("\(increments) increments, \(kills) leaders killed, \(replayed) answers to a repetition")
-            #expect(try cluster.waitForLeader().client().request("GET", "/raw/visits").text == "\(increments / 4 * 4)")
+            try waitForIncrements()
+            unlink(directory.path + "/running")
+            for shell in shells { #expect(try shell.wait() == .code(0), "\(shell.errors)") }
+            let total = outcomes().count
+            let replayed = outcomes().count { $0 == "replayed" }
+            print("\(total) increments, \(kills) leaders killed, \(replayed) answers to a repetition")
+            #expect(try cluster.waitForLeader().client().request("GET", "/raw/visits").text == "\(total)")
         }
     }
 }

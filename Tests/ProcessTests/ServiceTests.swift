@@ -52,7 +52,7 @@ extension ProcessTests {
             defer { extendLifetime(directory) }
             let file = directory.path + "/vikdb.conf"
             try text.write(toFile: file, atomically: true, encoding: .utf8)
-            let run = try Finished(Program.vikdb, ["-config", file], within: 10)
+            let run = try Finished(Program.vikdb, ["-config", file])
             #expect(run.exit == .code(64) && run.errors.contains(mention), "\(run.errors)")
         }
 
@@ -71,7 +71,7 @@ extension ProcessTests {
             #expect(manager.messages(until: "WATCHDOG=1").last == "WATCHDOG=1")
             node.signal(SIGTERM)
             #expect(manager.messages(until: "STOPPING=1\nSTATUS=stopping").last?.hasPrefix("STOPPING=1") == true)
-            #expect(try node.waitForExit(within: 10) == .code(0))
+            #expect(try node.waitForExit() == .code(0))
         }
 
         /// The service manager's queue may be full during boot.
@@ -106,7 +106,7 @@ extension ProcessTests {
             try node.waitUntilReady()
             let starter = try #require(node.processID)
             let first = try #require(Self.children(of: starter).first)
-            try poll(within: 10, for: "the end of all orphans") { Self.children(of: first).isEmpty ? () : nil }
+            try poll(for: "the end of all orphans") { Self.children(of: first).isEmpty ? () : nil }
 
             let client = TestClient(port: node.apiPort)
             client.send("PUT /raw/a HTTP/1.1\r\nHost: x\r\nContent-Length: 1\r\n\r\n")
@@ -114,7 +114,7 @@ extension ProcessTests {
             kill(first, SIGTERM)
             try node.waitForLine("stopping")
             kill(first, SIGTERM)
-            #expect(try node.waitForExit(within: 10) == .code(128 + SIGTERM), "it waits for the request")
+            #expect(try node.waitForExit() == .code(128 + SIGTERM), "it waits for the request")
             extendLifetime(client)
         }
 
@@ -149,7 +149,7 @@ extension ProcessTests {
             try node.start()
             try node.waitUntilServing()
             try makeSecret()
-            try poll(within: 30, for: "the new secret; the log:\n\(node.log)") {
+            try poll(for: "the new secret; the log:\n\(node.log)") {
                 node.log.contains("reloaded a file") ? () : nil
             }
         }

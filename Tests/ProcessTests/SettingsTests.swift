@@ -8,7 +8,7 @@ extension ProcessTests {
     /// line and the cause.
     @Suite struct SettingsTests {
         /// Runs `vikdb` with a configuration `text` that makes the log directory equal to the table directory.
-        private static func refusal(
+        private static func rejection(
             _ text: Data, tables: String = "/none/x", environment: [String] = []
         ) throws -> Finished {
             let directory = TemporaryDirectory()
@@ -16,7 +16,7 @@ extension ProcessTests {
             let file = directory.path + "/vikdb.conf"
             try text.write(to: URL(filePath: file))
             return try Finished(
-                "/usr/bin/env", environment + [Program.vikdb, "-config", file, "-sstable-dir", tables], within: 10)
+                "/usr/bin/env", environment + [Program.vikdb, "-config", file, "-sstable-dir", tables])
         }
 
         @Test(arguments: [
@@ -36,7 +36,7 @@ extension ProcessTests {
         func configFileToleratesCommonEncodingsQuotesAndComments(text: String, encoding: String.Encoding, value: String)
             throws
         {
-            let run = try Self.refusal(try #require(text.data(using: encoding)), tables: value)
+            let run = try Self.rejection(try #require(text.data(using: encoding)), tables: value)
             #expect(run.errors.contains("-wal-path and -sstable-dir are both \(value): "), "\(run.errors)")
         }
 
@@ -56,7 +56,7 @@ extension ProcessTests {
         func invalidConfigFileIsRejectedWithItsLineAndCause(
             text: String, encoding: String.Encoding, line: String, cause: String
         ) throws {
-            let run = try Self.refusal(try #require(text.data(using: encoding)))
+            let run = try Self.rejection(try #require(text.data(using: encoding)))
             #expect(run.exit == .code(64), "\(run.errors)")
             #expect(run.errors.contains("vikdb.conf" + line) && run.errors.contains(cause), "\(run.errors)")
         }
@@ -64,9 +64,9 @@ extension ProcessTests {
         /// Some programs keep quotes and line endings when they read environment files, and others strip them.
         @Test(arguments: ["\"/none/x\"", "'/none/x'", "/none/x\r", " /none/x # a fast disk"])
         func environmentValuesAreUnquotedAndTrimmed(value: String) throws {
-            let run = try Self.refusal(Data(), environment: ["VIKDB_FLAG_WAL_PATH=\(value)"])
+            let run = try Self.rejection(Data(), environment: ["VIKDB_FLAG_WAL_PATH=\(value)"])
             #expect(run.errors.contains("are both /none/x: "), "\(run.errors)")
-            let unclosed = try Self.refusal(Data(), environment: ["VIKDB_FLAG_WAL_PATH=\"/none/x"])
+            let unclosed = try Self.rejection(Data(), environment: ["VIKDB_FLAG_WAL_PATH=\"/none/x"])
             #expect(unclosed.errors.contains("VIKDB_FLAG_WAL_PATH: the quote"), "\(unclosed.errors)")
         }
 
@@ -75,7 +75,8 @@ extension ProcessTests {
         @Test func existingPathThatIncludesACommentStaysInUse() throws {
             let directory = TemporaryDirectory()
             defer { extendLifetime(directory) }
-            let (named, meant) = (directory.path + "/audit # of all", directory.path + "/audit")
+            let named = directory.path + "/audit # of all"
+            let meant = directory.path + "/audit"
             TextFile.write("", to: named)
             TextFile.write("# nothing\n", to: directory.path + "/vikdb.conf")
             let node = NodeProcess(
@@ -96,7 +97,8 @@ extension ProcessTests {
             defer { extendLifetime(directory) }
             let file = directory.path + "/vikdb.conf"
             TextFile.write("node-id = \"node1\" # the first\n", to: file)
-            let (api, replication) = (Ports.take(), Ports.take())
+            let api = Ports.take()
+            let replication = Ports.take()
             for flags in [["-node-id", "\"node1\" # the first"], ["-config", file]] {
                 let node = NodeProcess(
                     nodeName: "node1", apiPort: api, directory: directory.path + "/node",

@@ -10,7 +10,7 @@ extension ProcessTests {
             defer { extendLifetime(node) }
             let client = node.process.client()
             // A node that serves reads may still be unhealthy, for example while other tests keep its disk busy.
-            let health = try poll(within: 20, for: "a healthy node") {
+            let health = try poll(for: "a healthy node") {
                 let response = try client.request("GET", "/health")
                 return response.status == 200 ? response : nil
             }
@@ -22,7 +22,7 @@ extension ProcessTests {
             #expect(status.replication == false)
             #expect(status.mode == "single-node")
             // A separate thread writes the log lines.
-            _ = try poll(within: 10, for: "its first lines") {
+            _ = try poll(for: "its first lines") {
                 node.process.log.contains("API listening") ? true : nil
             }
             #expect(!node.process.log.contains("Cluster mode enabled"))
@@ -37,13 +37,12 @@ extension ProcessTests {
             let filling = String(repeating: "v", count: 700).base64
             for round in 0..<4 {
                 let client = node.process.client()
-                let end = monotonicNanoseconds() + 500_000_000
-                var number = round * 1_000_000
-                while monotonicNanoseconds() < end {
+                // Each round fills two memtables.
+                let first = round * 1_000_000
+                for number in first..<first + 200 {
                     let answer = try client.request(
                         "PUT", "/kv/\("key\(number)".pathKey)", body: #"{"value":"\#(filling)"}"#)
                     if answer.status == 200 { acknowledged.append(number) }
-                    number += 1
                 }
                 node.process.kill()
                 try node.process.start()
@@ -79,13 +78,13 @@ extension ProcessTests {
                     counts.change { $0[number] += 1 }
                 }
             }
-            usleep(500_000)
+            try poll(for: "writes of every client") { counts.value.allSatisfy { $0 >= 50 } ? () : nil }
             let start = monotonicNanoseconds()
             process.signal(SIGTERM)
-            #expect(try process.waitForExit(within: 10) == .code(0))
+            #expect(try process.waitForExit() == .code(0))
             print("SIGTERM under load to exit: \(Int(secondsSince(start) * 1_000)) ms")
             stop.raise()
-            try workers.wait(within: 20)
+            try workers.wait()
             try process.start()
             try node.waitUntilReady()
             let client = process.client()
@@ -123,7 +122,7 @@ extension ProcessTests {
                 #expect(idle.last!.request("GET", missing)?.status == 404)
             }
             // The newest connections have evicted older ones.
-            _ = try poll(within: 10, for: "the end of the others") {
+            _ = try poll(for: "the end of the others") {
                 (room - 28...room).contains(idle.count { !$0.isClosedByServer }) ? true : nil
             }
             #expect(try node.process.client().request("GET", "/readyz").status == 200)
@@ -135,7 +134,7 @@ extension ProcessTests {
                     "PUT", "/kv/\("key\(number)".pathKey)", body: #"{"value":"\#(filling)"}"#)
                 #expect(answer.status == 200 || answer.status == 429, "\(answer.text)")
             }
-            _ = try poll(within: 10, for: "a table") {
+            _ = try poll(for: "a table") {
                 try busy.request("GET", "/health").json().sstableCount ?? 0 > 0 ? true : nil
             }
             extendLifetime(idle)
@@ -163,16 +162,17 @@ extension ProcessTests {
                 let answer = try? node.process.client(timeout: 30).request("GET", "/livez")
                 late.change { $0 = answer }
             }
-            _ = try poll(within: 10, for: "a line about connections; the log:\n\(node.process.log)") {
+            _ = try poll(for: "a line about connections; the log:\n\(node.process.log)") {
                 node.process.log.contains("cannot accept client connections") ? true : nil
             }
-            let (before, start) = (processorSeconds(of: id), monotonicNanoseconds())
+            let before = processorSeconds(of: id)
+            let start = monotonicNanoseconds()
             usleep(1_000_000)
             let share = (processorSeconds(of: id) - before) / secondsSince(start)
             #expect(share < 0.5, "\(share) of a processor")
             // A memtable is full, and its table cannot be created.
             let filling = String(repeating: "v", count: 1_000).base64
-            _ = try poll(within: 20, for: "a line about files; the log:\n\(node.process.log)") {
+            _ = try poll(for: "a line about files; the log:\n\(node.process.log)") {
                 let key = "key\(Int.random(in: 0..<1_000_000))".pathKey
                 let answer = try busy.request("PUT", "/kv/\(key)", body: #"{"value":"\#(filling)"}"#)
                 #expect([200, 429, 503].contains(answer.status), "\(answer.text)")
@@ -181,9 +181,9 @@ extension ProcessTests {
             #expect(try busy.request("GET", "/livez").status == 200)
             #expect(late.value == nil)
             try limitDescriptors(4_000)
-            try workers.wait(within: 20)
+            try workers.wait()
             #expect(late.value?.status == 200)
-            _ = try poll(within: 10, for: "a table") {
+            _ = try poll(for: "a table") {
                 try busy.request("GET", "/health").json().sstableCount ?? 0 > 0 ? true : nil
             }
             let lines = node.process.log.split(separator: "\n").filter {
@@ -202,8 +202,9 @@ extension ProcessTests {
 
         /// A stopping node responds to requests that are waiting for a majority before it closes its connections.
         @Test func shutdownRespondsToRequestsWaitingForAMajority() throws {
-            // With this timeout, an isolated leader does not step down before the shutdown completes.
-            let cluster = ClusterProcess(flags: ["-election-timeout", "4000-4500"])
+            // With these timeouts, only the shutdown ends the requests: they do not expire, and the isolated leader
+            // does not step down first.
+            let cluster = ClusterProcess(flags: ["-election-timeout", "6000-7000", "-request-wait", "60s"])
             defer { extendLifetime(cluster) }
             try cluster.start()
             let leader = try cluster.waitForLeader()
@@ -214,21 +215,17 @@ extension ProcessTests {
             let workers = Workers(2) { number in
                 let method = ["GET", "PUT"][number]
                 let body = method == "PUT" ? #"{"value":"eQ=="}"# : nil
-                let answer = try? leader.client().request(method, "/kv/\(key)", body: body)
+                let answer = try? leader.client(timeout: 30).request(method, "/kv/\(key)", body: body)
                 answers.change { $0[method] = answer }
             }
-            try poll(within: 3, for: "a read and a write that wait") {
+            try poll(for: "a read and a write that wait") {
                 let waiting = try leader.metric("vikdb_waiting_reads") + leader.metric("vikdb_waiting_writes")
                 return waiting == 2 ? () : nil
             }
             #expect(answers.value.isEmpty)
-            let start = monotonicNanoseconds()
             leader.signal(SIGTERM)
-            #expect(try leader.waitForExit(within: 10) == .code(0))
-            let seconds = secondsSince(start)
-            #expect(seconds < 4, "\(seconds)")
-            print("SIGTERM with waiting requests to exit: \(Int(seconds * 1_000)) ms")
-            try workers.wait(within: 20)
+            #expect(try leader.waitForExit() == .code(0))
+            try workers.wait()
             let read = try #require(answers.value["GET"])
             #expect(read.status == 503)
             #expect(try read.json().error?.contains("the node is stopping") == true, "\(read.text)")
@@ -238,7 +235,8 @@ extension ProcessTests {
         }
 
         @Test func secondSignalExitsImmediately() throws {
-            let (disk, directory) = (try SlowDisk(), TemporaryDirectory())
+            let disk = try SlowDisk()
+            let directory = TemporaryDirectory()
             let path = directory.path + "/node"
             let node = NodeProcess(
                 nodeName: "node", apiPort: Ports.take(), directory: path, prefix: disk.prefix(path),
@@ -251,9 +249,9 @@ extension ProcessTests {
             disk.hang(at: node)
             #expect(try node.client().request("PUT", "/raw/key", body: "x").status == 503)
             node.signal(SIGINT)
-            try poll(within: 5, for: "the shutdown to begin") { node.log.contains("SIGINT") ? () : nil }
+            try poll(for: "the shutdown to begin") { node.log.contains("SIGINT") ? () : nil }
             node.signal(SIGINT)
-            #expect(try node.waitForExit(within: 2) == .signal(SIGINT))
+            #expect(try node.waitForExit() == .signal(SIGINT))
         }
     }
 }

@@ -7,7 +7,7 @@ extension ProcessTests {
         /// Each fdatasync on the leader suddenly takes two seconds. It steps down, although it could still send
         /// heartbeats, and catches up as a follower once its disk recovers.
         @Test func leaderWithASlowDiskStepsDownAndLaterCatchesUp() throws {
-            let rounds = Repetitions.count("VIK_PAUSES", default: 2)
+            let rounds = Repetitions.count("VIK_PAUSES", sample: 1, exhaustive: 2)
             let disk = try SlowDisk()
             let cluster = ClusterProcess(prefix: disk.prefix)
             defer { extendLifetime((cluster, disk)) }
@@ -31,7 +31,7 @@ extension ProcessTests {
                 let last = try #require(next.status()?.lastIndex)
                 disk.end(at: leader)
                 let start = monotonicNanoseconds()
-                _ = try poll(within: 15, for: "\(leader.nodeName) following; its log:\n\(leader.log)") {
+                _ = try poll(for: "\(leader.nodeName) following; its log:\n\(leader.log)") {
                     let member = try next.members().first { $0.nodeId == leader.nodeName }
                     return member?.matchIndex ?? 0 >= last ? true : nil
                 }
@@ -96,7 +96,10 @@ extension ProcessTests {
             func put() throws -> HTTPAnswer {
                 try node.client().request("PUT", "/kv/\("key".pathKey)", body: #"{"value":"eA=="}"#)
             }
-            #expect(try put().status == 200)
+            // A busy disk can take longer than -request-wait.
+            try poll(for: "the first write") { () throws -> Void? in
+                try put().status == 200 ? () : nil
+            }
             disk.hang(at: node)
             let hung = try put()
             #expect(hung.status == 503)
@@ -104,7 +107,7 @@ extension ProcessTests {
             try Self.expectNotReady(node)
             #expect(try node.client().request("GET", "/health").status == 503)
             node.signal(SIGTERM)
-            #expect(try node.waitForExit(within: 20) == .code(1))
+            #expect(try node.waitForExit() == .code(1))
             #expect(node.log.contains("stopped without waiting for a job of the log lane"), "\(node.log)")
             disk.end(at: node)
             try node.start()
@@ -124,9 +127,9 @@ extension ProcessTests {
             defer { node.kill() }
             disk.hang(at: node)
             try node.start()
-            _ = try poll(within: 10, for: "the first directory") { access(path + "/wal/lock", F_OK) == 0 ? true : nil }
+            _ = try poll(for: "the first directory") { access(path + "/wal/lock", F_OK) == 0 ? true : nil }
             node.signal(signal)
-            #expect(try node.waitForExit(within: 10) == .code(0))
+            #expect(try node.waitForExit() == .code(0))
             #expect(node.log.contains("before the node had started"), "\(node.log)")
             disk.end(at: node)
             try node.start()
@@ -135,7 +138,7 @@ extension ProcessTests {
 
         private static func expectNotReady(_ node: NodeProcess) throws {
             let start = monotonicNanoseconds()
-            _ = try poll(within: 10, for: "\(node.nodeName) not ready because of its disk; its log:\n\(node.log)") {
+            _ = try poll(for: "\(node.nodeName) not ready because of its disk; its log:\n\(node.log)") {
                 node.readiness()?.text.contains("failed disk: a write to the log has been pending for") == true
                     ? true : nil
             }

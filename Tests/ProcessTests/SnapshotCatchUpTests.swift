@@ -45,7 +45,7 @@ extension ProcessTests {
         /// resumes each time, resending at most the window of 32 chunks.
         @Test func interruptedTransferResumesInsteadOfStartingOver() throws {
             let cuts = Repetitions.count("VIK_CUTS", default: 2)
-            let stateBytes = Repetitions.count("VIK_STATE_MB", default: 16) << 20
+            let stateBytes = Repetitions.count("VIK_STATE_MB", sample: 8, exhaustive: 16) << 20
             let seed = Seeds.list(1)[0]
             // A new leader would start over.
             let cluster = ClusterProcess(
@@ -66,7 +66,7 @@ extension ProcessTests {
             let lost = try #require(cluster.nodes.first { $0 !== leader })
             lost.kill()
             lost.wipe()
-            _ = try poll(within: 30, for: "logs that have lost their beginning") {
+            _ = try poll(for: "logs that have lost their beginning") {
                 try filling.write(batch, keys: 400)
                 batch += 1
                 return cluster.nodes.allSatisfy { $0 === lost || $0.status()?.firstIndex ?? 0 > 1 } ? true : nil
@@ -131,7 +131,7 @@ extension ProcessTests {
             for kill in 0..<kills {
                 let aim = 10 + Int(random.next() % 60)
                 try behind.start()
-                let percent = try poll(within: 20, for: "\(aim) % of a transfer; the log:\n\(behind.log)") {
+                let percent = try poll(for: "\(aim) % of a transfer; the log:\n\(behind.log)") {
                     behind.status()?.incomingSnapshotPercent.flatMap { $0 >= aim ? $0 : nil }
                 }
                 behind.kill()
@@ -181,7 +181,7 @@ extension ProcessTests {
             // Room for the 100-entry tail, unflushed entries and the active segment.
             let bound: UInt64 = 1 << 20
             var number = 0
-            let sizes = try poll(within: 10, everyMilliseconds: 100, for: "logs of at most \(bound) bytes") {
+            let sizes = try poll(everyMilliseconds: 100, for: "logs of at most \(bound) bytes") {
                 // The log is compacted when it starts a new segment.
                 try filling.write(number % 50, keys: 5)
                 number += 1
@@ -202,7 +202,7 @@ extension ProcessTests {
             let others = cluster.nodes.filter { $0 !== absent }
             let seen = try #require(try cluster.waitForLeader(among: others).status()?.lastIndex)
             var batch = first
-            return try poll(within: 20, everyMilliseconds: 10, for: "logs that begin after entry \(seen)") {
+            return try poll(everyMilliseconds: 10, for: "logs that begin after entry \(seen)") {
                 try filling.write(batch, keys: 4)
                 batch += 1
                 return others.allSatisfy { $0.status()?.firstIndex ?? 0 > seen + 1 } ? batch : nil
@@ -210,7 +210,7 @@ extension ProcessTests {
         }
 
         private static func waitForSnapshot(
-            at node: NodeProcess, within seconds: Double = 20, meanwhile: () throws -> Void = {}
+            at node: NodeProcess, within seconds: Double = hangTimeout, meanwhile: () throws -> Void = {}
         ) throws {
             _ = try poll(within: seconds, for: "a snapshot installed at \(node.nodeName); its log:\n\(node.log)") {
                 try node.requireRunning()

@@ -45,13 +45,13 @@ extension ProcessTests {
             defer { extendLifetime(directory) }
             let run = try Finished(
                 Program.vikdb,
-                ["-wal-path", directory.path + "/wal", "-sstable-dir", directory.path + "/tables"] + flags, within: 10)
-            expectRefused(run, with: 64, naming: named)
+                ["-wal-path", directory.path + "/wal", "-sstable-dir", directory.path + "/tables"] + flags)
+            expectRejected(run, with: 64, naming: named)
         }
 
         @Test(arguments: ["-version", "--version", "-help", "--help", "-h"])
         func helpAndVersionExitSuccessfully(flag: String) throws {
-            let run = try Finished(Program.vikdb, [flag], within: 10)
+            let run = try Finished(Program.vikdb, [flag])
             #expect(run.exit == .code(0))
             #expect(run.output.contains("vikdb"))
             #expect(run.errors.isEmpty)
@@ -65,8 +65,8 @@ extension ProcessTests {
                 [
                     "-addr", "127.0.0.1:\(Ports.take())", "-wal-path", node.process.directory + "/wal",
                     "-sstable-dir", node.process.directory + "/sstables",
-                ], within: 10)
-            expectRefused(run, with: 1, naming: "locked")
+                ])
+            expectRejected(run, with: 1, naming: "locked")
         }
 
         @Test func apiPortInUsePreventsStartup() throws {
@@ -77,22 +77,23 @@ extension ProcessTests {
             let address = "127.0.0.1:\(node.process.apiPort)"
             let run = try Finished(
                 Program.vikdb,
-                ["-addr", address, "-wal-path", directory.path + "/wal", "-sstable-dir", directory.path + "/tables"],
-                within: 10)
-            expectRefused(run, with: 1, naming: address)
+                ["-addr", address, "-wal-path", directory.path + "/wal", "-sstable-dir", directory.path + "/tables"])
+            expectRejected(run, with: 1, naming: address)
         }
 
         /// The only member dials nobody, so the foreign address is never contacted.
         @Test func aNodeBehindNATListensOnItsReplicationPortIfPeersAreAuthenticated() throws {
             let directory = TemporaryDirectory()
             defer { extendLifetime(directory) }
-            let (port, address, secret) = (Ports.take(), "192.0.2.1:9001", directory.path + "/secret")
+            let port = Ports.take()
+            let address = "192.0.2.1:9001"
+            let secret = directory.path + "/secret"
             let flags = [
                 "-node-id", "a", "-cluster", address, "-advertise-replication", address, "-replication-port", "\(port)",
             ]
             let open = ["-addr", "127.0.0.1:\(Ports.take())", "-data-dir", directory.path + "/open"]
-            expectRefused(
-                try Finished(Program.vikdb, flags + open, within: 10), with: 1, naming: "-cluster-secret-file")
+            expectRejected(
+                try Finished(Program.vikdb, flags + open), with: 1, naming: "-cluster-secret-file")
             TextFile.write(try Finished(Program.vikdb, ["secret"]).output, to: secret)
             chmod(secret, 0o600)
             let node = NodeProcess(
@@ -106,8 +107,8 @@ extension ProcessTests {
                 [
                     "-addr", "127.0.0.1:\(port)", "-wal-path", directory.path + "/wal2",
                     "-sstable-dir", directory.path + "/tables2",
-                ], within: 10)
-            expectRefused(second, with: 1, naming: "already in use")
+                ])
+            expectRejected(second, with: 1, naming: "already in use")
         }
 
         @Test func replicationPortInUsePreventsStartup() throws {
@@ -122,8 +123,8 @@ extension ProcessTests {
                     "-addr", "127.0.0.1:\(Ports.take())", "-node-id", "a", "-cluster", "127.0.0.1:\(port)",
                     "-replication-port", port, "-wal-path", directory.path + "/wal",
                     "-sstable-dir", directory.path + "/tables",
-                ], within: 10)
-            expectRefused(run, with: 1, naming: port)
+                ])
+            expectRejected(run, with: 1, naming: port)
         }
 
         /// A directory that cannot be created, and a log and tables from different stores.
@@ -136,8 +137,8 @@ extension ProcessTests {
                 [
                     "-addr", "127.0.0.1:\(Ports.take())", "-wal-path", directory.path + "/file/wal",
                     "-sstable-dir", directory.path + "/tables",
-                ], within: 10)
-            expectRefused(inFile, with: 1, naming: directory.path + "/file")
+                ])
+            expectRejected(inFile, with: 1, naming: directory.path + "/file")
 
             let one = try SingleNode()
             defer { extendLifetime(one) }
@@ -150,8 +151,8 @@ extension ProcessTests {
                 [
                     "-addr", "127.0.0.1:\(Ports.take())", "-wal-path", one.process.directory + "/wal",
                     "-sstable-dir", other.process.directory + "/sstables",
-                ], within: 10)
-            expectRefused(mixed, with: 1, naming: one.process.directory + "/wal")
+                ])
+            expectRejected(mixed, with: 1, naming: one.process.directory + "/wal")
             #expect(mixed.errors.contains(other.process.directory + "/sstables"))
         }
 
@@ -175,13 +176,13 @@ extension ProcessTests {
                 #expect(put.status == 200)
                 #expect(try node.client().request("GET", "/kv/\("0".pathKey)").status == 200)
                 node.signal(SIGTERM)
-                #expect(try node.waitForExit(within: 10) == .code(0))
+                #expect(try node.waitForExit() == .code(0))
             }
             for directories in [[node.directory], [node.directory + "/wal", node.directory + "/sstables/"]] {
-                let check = try Finished(Program.vikdb, ["check"] + directories, within: 10)
+                let check = try Finished(Program.vikdb, ["check"] + directories)
                 #expect(check.exit == .code(0), "\(check.errors)\(check.output)")
             }
-            let dump = try Finished(Program.vikdb, ["dump", node.directory + "/wal/hard-state"], within: 10)
+            let dump = try Finished(Program.vikdb, ["dump", node.directory + "/wal/hard-state"])
             #expect(dump.exit == .code(0))
         }
 
@@ -196,8 +197,8 @@ extension ProcessTests {
                     [
                         "-addr", "127.0.0.1:\(Ports.take())", "-wal-path", "\(directory.path)/\(log)", "-sstable-dir",
                         "\(directory.path)/\(tables)",
-                    ], within: 10)
-                expectRefused(run, with: 64, naming: "are the same directory: they must be different")
+                    ])
+                expectRejected(run, with: 64, naming: "are the same directory: they must be different")
             }
             #expect(access(directory.path + "/x", F_OK) != 0, "nothing is created")
         }
@@ -213,8 +214,8 @@ extension ProcessTests {
                     "mount -t tmpfs -o size=300k none \"$0\" && exec \"$@\"", directory.path, Program.vikdb, "-addr",
                     "127.0.0.1:\(Ports.take())", "-wal-path", directory.path + "/wal", "-sstable-dir",
                     directory.path + "/tables",
-                ], within: 20)
-            expectRefused(run, with: 1, naming: "no space left on the device of \(directory.path)/")
+                ])
+            expectRejected(run, with: 1, naming: "no space left on the device of \(directory.path)/")
             #expect(run.errors.contains("bytes are free: free ") && run.errors.contains("remove nothing in -wal-path"))
         }
 
@@ -226,8 +227,8 @@ extension ProcessTests {
                 [
                     "-c", "ulimit -n 575 && exec \"$@\"", "sh", Program.vikdb, "-addr", "127.0.0.1:\(Ports.take())",
                     "-wal-path", directory.path + "/wal", "-sstable-dir", directory.path + "/tables",
-                ], within: 10)
-            expectRefused(run, with: 1, naming: "575 file descriptors")
+                ])
+            expectRejected(run, with: 1, naming: "575 file descriptors")
             #expect(run.errors.contains("576"))
         }
 
@@ -255,7 +256,7 @@ extension ProcessTests {
             #expect(rename(second + "/wal", first + "/wal") == 0)
             #expect(rename(second + "/sstables", first + "/sstables") == 0)
             try cluster.nodes[0].start()
-            #expect(try cluster.nodes[0].waitForExit(within: 10) == .code(64))
+            #expect(try cluster.nodes[0].waitForExit() == .code(64))
             #expect(cluster.nodes[0].log.contains("belong to the member"))
         }
 
@@ -273,7 +274,7 @@ extension ProcessTests {
             }
             swap()
             try node.process.start()
-            #expect(try node.process.waitForExit(within: 10) == .code(1))
+            #expect(try node.process.waitForExit() == .code(1))
             #expect(node.process.log.contains("-wal-path and -sstable-dir are swapped"), "\(node.process.log)")
             swap()
             try node.process.start()
@@ -281,7 +282,7 @@ extension ProcessTests {
             #expect(try node.process.client().request("GET", "/kv/\("key0".pathKey)").status == 200)
         }
 
-        private func expectRefused(_ run: Finished, with status: Int32, naming text: String) {
+        private func expectRejected(_ run: Finished, with status: Int32, naming text: String) {
             #expect(run.exit == .code(status), "\(run.errors)")
             let lines = run.errors.split(separator: "\n")
             #expect(lines.count == 1, "\(run.errors)")

@@ -15,7 +15,7 @@ extension ProcessTests {
         }
 
         @Test func statusShowsUnknownForUnreachableMembers() throws {
-            let cluster = ClusterProcess()
+            let cluster = ClusterProcess(flags: ClusterProcess.stableLeaderFlags)
             defer { extendLifetime(cluster) }
             try cluster.start()
             let first = try cluster.waitForLeader()
@@ -26,20 +26,20 @@ extension ProcessTests {
             others[0].kill()
             #expect(
                 try others[1].client().request("POST", "/cluster/leader?forward=true").status == 200)
-            let text = try poll(within: 30, for: "another leader") {
+            let text = try poll(for: "another leader") {
                 let text = try Self.status(others[1]).output
                 return Self.row(of: others[1], in: text).contains("leader")
                     && Self.row(of: others[0], in: text).contains("over ") ? text : nil
             }
             let row = Self.row(of: others[0], in: text).split(separator: " ", omittingEmptySubsequences: true)
             #expect(row[2] == "unknown", "\(text)")
-            try poll(within: 30, for: "the silence to be noticed") {
+            try poll(for: "the silence to be noticed") {
                 try Self.row(of: others[0], in: Self.status(others[1]).output).contains("follower") ? nil : ()
             }
 
             // The last survivor does not know the state of the others.
             others[1].kill()
-            let last = try poll(within: 30, for: "the end of the leadership") {
+            let last = try poll(for: "the end of the leadership") {
                 let status = try Self.status(first)
                 return status.exit == .code(4) ? status : nil
             }
@@ -64,7 +64,7 @@ extension ProcessTests {
                 ],
                 logs: directory.path + "/top")
             defer { terminal.kill() }
-            let screens = try poll(within: 30, for: "two tables") {
+            let screens = try poll(for: "two tables") {
                 let screens = TextFile.read(directory.path + "/seen").split(separator: "\u{1B}[H").dropFirst()
                 return screens.count > 2 ? screens.dropLast() : nil
             }

@@ -46,9 +46,13 @@ extension ProcessTests {
         }
 
         /// Returns the figures in the JSON report, after checking the text output against them.
-        private func figures(_ workloads: String, _ flags: [String], in directory: String) throws -> [Report.Figures] {
+        private func figures(
+            _ workloads: String, _ flags: [String], in directory: String, prefix: [String] = []
+        ) throws -> [Report.Figures] {
             let json = directory + "/report.json"
-            let run = try Finished(Program.vikbench, ["storage", workloads, "--json", json] + flags, within: 120)
+            let command = prefix + [Program.vikbench, "storage", workloads, "--json", json] + flags
+            // The largest workload writes 500 MB to a disk that it shares with the other tests.
+            let run = try Finished(command[0], Array(command.dropFirst()), within: 600)
             try #require(run.exit == .code(0), "\(run.errors)")
             let decoder = JSONDecoder()
             decoder.keyDecodingStrategy = .convertFromSnakeCase
@@ -92,9 +96,11 @@ extension ProcessTests {
             let figures = try figures(
                 "fillrandom,readseq,readrandom,deleterandom,readseq,readrandom",
                 ["--num", "10000", "--dir", directory.path, "--no-histogram", "--seed", "7"], in: directory.path)
-            let (filled, found) = (figures[1].operations, try #require(figures[2].found))
+            let filled = figures[1].operations
+            let found = try #require(figures[2].found)
             #expect((6_100...6_500).contains(filled) && (6_100...6_500).contains(found))
-            let (left, foundThen) = (figures[4].operations, try #require(figures[5].found))
+            let left = figures[4].operations
+            let foundThen = try #require(figures[5].found)
             #expect((2_100...2_500).contains(left) && (2_100...2_500).contains(foundThen))
             #expect(figures.allSatisfy { $0.latencyUs == nil })
         }
@@ -174,12 +180,14 @@ extension ProcessTests {
             #expect((12_300...13_000).contains(try #require(figures[2].found)))
         }
 
-        /// Memtables fill faster than they are flushed, and flushes take priority over merges.
+        /// On a slow disk, memtables fill faster than they are flushed, and flushes take priority over merges.
         @Test func writersAreThrottledWhileMergesAreBehind() throws {
             let directory = TemporaryDirectory()
-            defer { extendLifetime(directory) }
-            let flags = ["--num", "100000", "--memtable-size", "65536", "--dir", directory.path]
-            let figures = try figures("fillrandom,readseq", flags, in: directory.path)
+            let disk = try SlowDisk()
+            defer { extendLifetime((directory, disk)) }
+            let flags = ["--num", "10000", "--memtable-size", "65536", "--dir", directory.path]
+            let figures = try figures(
+                "fillrandom,readseq", flags, in: directory.path, prefix: disk.prefix(delayMilliseconds: 50))
             let held = try #require(figures[0].heldBackSeconds)
             #expect(held.slowed > 0 && held.stalled > 0 && held.slowed + held.stalled < figures[0].seconds)
             #expect(figures[1].heldBackSeconds == nil)
@@ -194,7 +202,7 @@ extension ProcessTests {
             (["fillseq", "--compression", "lz4"], "--compression"), (["fillseq", "--nodes", "3"], "--nodes"),
         ])
         func invalidFlagIsAOneLineUsageError(_ flags: [String], _ named: String) throws {
-            let run = try Finished(Program.vikbench, ["storage"] + flags, within: 10)
+            let run = try Finished(Program.vikbench, ["storage"] + flags)
             #expect(run.exit == .code(64))
             #expect(run.errors.contains(named), "\(run.errors)")
             #expect(run.errors.contains("vikbench storage --help"))

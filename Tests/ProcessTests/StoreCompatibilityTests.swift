@@ -53,7 +53,7 @@ extension ProcessTests {
                 }
             }
             try node.stop()
-            let check = try Finished(Program.vikdb, ["check", node.process.directory], within: 10)
+            let check = try Finished(Program.vikdb, ["check", node.process.directory])
             #expect(check.exit == .code(0) && check.output.hasSuffix("no damage found\n"), "\(check.output)")
         }
     }

@@ -22,8 +22,9 @@ extension ProcessTests {
             }
             try await withCluster { _, db in
                 var model: [[UInt8]: VikClient.Entry] = [:]
-                for _ in 0..<600 {
-                    let (key, value) = (bytes(1...2), bytes(0...5))
+                for _ in 0..<Repetitions.choose(sample: 150, exhaustive: 600) {
+                    let key = bytes(1...2)
+                    let value = bytes(0...5)
                     let matches = model.keys.filter { $0.starts(with: key) }.sorted { $0.lexicographicallyPrecedes($1) }
                     func stored(_ version: UInt64) {
                         model[key] = VikClient.Entry(key: key.vikBytes, value: value.vikBytes, version: version)
@@ -36,7 +37,8 @@ extension ProcessTests {
                         #expect(try await db.delete(prefix: key) == matches.count)
                         for match in matches { model[match] = nil }
                     case 2:
-                        let (scan, expected) = (db.scan(prefix: key).pageSize(2), matches.compactMap { model[$0] })
+                        let scan = db.scan(prefix: key).pageSize(2)
+                        let expected = matches.compactMap { model[$0] }
                         #expect(try await scan.all() == expected)
                         #expect(try await scan.descending().all() == expected.reversed())
                     case 3:
@@ -74,15 +76,20 @@ extension ProcessTests {
                     try await db.watch(prefix: "k/", after: start).prefix { $0.key != "k/end" }.map { $0.version }.all()
                 }
                 let isDone = Shared(false)
+                let writes = Shared(0)
                 let writers = (0..<8).map { number in
                     Task {
                         var versions: [UInt64] = []
-                        while !isDone.value { versions.append(try await db.put("k/\(number)", "")) }
+                        while !isDone.value {
+                            versions.append(try await db.put("k/\(number)", ""))
+                            writes.change { $0 += 1 }
+                        }
                         return versions
                     }
                 }
                 defer { isDone.change { $0 = true } }
-                try await failLeaders(of: cluster, times: 4)
+                try await failLeaders(of: cluster, times: Repetitions.choose(sample: 2, exhaustive: 4))
+                try await eventually("enough writes") { writes.value > 100 }
                 isDone.change { $0 = true }
                 var acknowledged: [UInt64] = []
                 for writer in writers { acknowledged += try await writer.value }
@@ -106,29 +113,28 @@ extension ProcessTests {
 
         @Test func aLockHasOneHolderThroughFailovers() async throws {
             try await withCluster { cluster, _ in
-                let (lastFence, isDone) = (Shared<UInt64>(0), Shared(false))
+                let lastFence = Shared<UInt64>(0)
+                let turns = Shared(0)
+                let isDone = Shared(false)
                 let contenders = (0..<4).map { _ in
                     Task {
                         let db = cluster.newClient()
-                        var turns = 0
                         while !isDone.value {
-                            turns += try await db.withLock("lock") { fence in
+                            try await db.withLock("lock") { fence in
                                 #expect(fence > lastFence.value)
                                 lastFence.change { $0 = fence }
                                 try await Task.sleep(for: .milliseconds(20))
                                 #expect(fence == lastFence.value)
-                                return 1
                             }
+                            turns.change { $0 += 1 }
                         }
-                        return turns
                     }
                 }
                 defer { isDone.change { $0 = true } }
-                try await failLeaders(of: cluster, times: 3)
+                try await failLeaders(of: cluster, times: Repetitions.choose(sample: 2, exhaustive: 3))
+                try await eventually("enough turns") { turns.value > 2 * contenders.count }
                 isDone.change { $0 = true }
-                var total = 0
-                for contender in contenders { total += try await contender.value }
-                #expect(total > 2 * contenders.count)
+                for contender in contenders { try await contender.value }
             }
         }
 
@@ -141,7 +147,7 @@ extension ProcessTests {
                         try await Task.sleep(for: .seconds(100))
                     }
                 }
-                try poll(within: 20, for: "the lock") { isHeld.value ? () : nil }
+                try poll(for: "the lock") { isHeld.value ? () : nil }
                 for contender in [db, cluster.newClient()] {
                     let error = await #expect(throws: VikError.self) {
                         try await contender.withLock("lock", wait: .seconds(3.5)) { _ in }
@@ -162,12 +168,14 @@ extension ProcessTests {
         }
 
         @Test(arguments: [true, false]) func aLostLockCancelsItsBodyInTime(isDeleted: Bool) async throws {
+            // A deletion must be noticed long before the lease would expire.
+            let ttl: Duration = isDeleted ? .seconds(60) : .seconds(5)
             try await withCluster { cluster, db in
                 let error = await #expect(throws: VikError.self) {
-                    try await db.withLock("lock", ttl: .seconds(5)) { _ in
+                    try await db.withLock("lock", ttl: ttl) { _ in
                         if isDeleted { _ = try? await db.delete("lock") }
                         for node in cluster.nodes where !isDeleted { node.signal(SIGSTOP) }
-                        try await Task.sleep(for: .seconds(4.9))
+                        try await Task.sleep(for: ttl - .milliseconds(100))
                         Issue.record("the body outlived its lease")
                     }
                 }
@@ -252,7 +260,8 @@ extension ProcessTests {
         @Test func clientUsesMutualTLSAndRejectsAnUntrustedServer() async throws {
             let directory = TemporaryDirectory()
             defer { extendLifetime(directory) }
-            let (key, ca) = (directory.path + "/node.key", directory.path + "/ca.pem")
+            let key = directory.path + "/node.key"
+            let ca = directory.path + "/ca.pem"
             TextFile.write(TextFile.read(Certificates.path("node.key")), to: key)
             // As saved on Windows.
             TextFile.write(

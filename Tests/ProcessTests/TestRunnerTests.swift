@@ -36,6 +36,18 @@ extension ProcessTests {
             #expect(run.exit == .code(1) && run.output.contains(problem), "\(run.output)\(run.errors)")
         }
 
+        @Test(.enabled(if: NetworkNamespaces.isWanted, "network namespaces need root"))
+        func networkOfAKilledProcessIsRemoved() throws {
+            let script = "ip netns add vk$$n0 && ip link add vk$$br type bridge && echo created vk$$; kill -KILL $$"
+            let run = try run(script)
+            let tags = run.output.matches(of: /created (vk\d+)/).map(\.1)
+            #expect(tags.count == 2, "\(run.output)\(run.errors)")
+            for tag in tags {
+                #expect(access("/run/netns/\(tag)n0", F_OK) != 0)
+                #expect(access("/sys/class/net/\(tag)br", F_OK) != 0)
+            }
+        }
+
         @Test(arguments: [("CI=true", Int32(1)), ("CI=", 0)])
         func aSkippedTestIsShownAndFailsOnlyCI(setting: String, status: Int32) throws {
             let run = try run(Self.skipped, [setting])

@@ -63,7 +63,7 @@ extension ProcessTests {
             let db = Self.client(
                 secured.endpoints, token: try await admin.createToken("app", allowing: ["read:", "write:"]))
             let error = await #expect(throws: VikError.self) {
-                try await db.withLock("lock", ttl: .seconds(3)) { _ in
+                try await db.withLock("lock", ttl: .seconds(8)) { _ in
                     try await admin.deleteToken("app")
                     try await Task.sleep(for: .seconds(20))
                 }
@@ -84,7 +84,7 @@ extension ProcessTests {
             #expect(try status() == 200)
             _ = try Finished("/bin/sh", ["-c", "f=\(secured.rootTokenFile); " + change])
             node.signal(SIGHUP)
-            _ = try poll(within: 20, for: "the reload") { try status() == 401 ? true : nil }
+            _ = try poll(for: "the reload") { try status() == 401 ? true : nil }
         }
 
         @Test func nodeStartsWithoutItsRootTokenFile() throws {
@@ -103,14 +103,14 @@ extension ProcessTests {
             let holder = try shell.start(
                 "lock",
                 "exec vikdb lock l -ttl 5s -token-file app -- sh -c 'echo held; until [ -e end ]; do sleep 0.1; done'")
-            try poll(within: 20, for: "both") { watcher.output.contains("1") && holder.output == "held\n" ? () : nil }
+            try poll(for: "both") { watcher.output.contains("1") && holder.output == "held\n" ? () : nil }
             try shell.run(
                 admin
                     + "vikdb token rotate app > new; mv new app; vikdb token rotate app -finish; "
                     + "sleep 6; vikdb put k 2; touch end"
             )
-            #expect(try holder.wait(within: 20) == .code(0), "\(holder.errors)")
-            #expect(try watcher.wait(within: 20) == .code(0), "\(watcher.errors)")
+            #expect(try holder.wait() == .code(0), "\(holder.errors)")
+            #expect(try watcher.wait() == .code(0), "\(watcher.errors)")
         }
 
         @Test func tokenListShowsAUseAtAnotherNode() throws {
@@ -125,7 +125,8 @@ extension ProcessTests {
                 "\(list)")
         }
 
-        @Test func backupTriesNoOtherNodeWithATokenThatLacksTheRight() throws {
+        /// A node that rejects this machine's address sends the same code, so the other nodes are worth a try.
+        @Test func forbiddenBackupIsTriedOnceAtEachNode() throws {
             let secured = try SecuredCluster()
             let shell = CommandShell(endpoints: secured.endpoints)
             defer { extendLifetime((secured, shell)) }
@@ -133,7 +134,8 @@ extension ProcessTests {
                 "vikdb token create app -allow read: > app; "
                     + "vikdb token mode enforce -token-file \(secured.rootTokenFile); "
                     + "vikdb backup b -token-file app")
-            #expect(run.exit != .code(0) && run.errors.ranges(of: "rejected").count == 1, "\(run.errors)")
+            #expect(run.exit == .code(2), "\(run.errors)")
+            #expect(run.errors.ranges(of: "may not take backups").count == secured.endpoints.count, "\(run.errors)")
         }
 
         @Test func clustersThatAreFoundedAlikeGrantDifferentLeaseIDs() throws {
@@ -156,7 +158,8 @@ extension ProcessTests {
                     + (tokenFile.map { ["-token-file", $0] } ?? [])
                 return try Finished(Program.vikdb, arguments + flags)
             }
-            let (app, backup) = (files.path + "/app", files.path + "/backup")
+            let app = files.path + "/app"
+            let backup = files.path + "/backup"
             TextFile.write(try run("token", "create", "app", "-allow", "read:, write:").output, to: app)
             #expect(try run("token", "mode", "enforce").exit == .code(0))
             let bench = ["--target", secured.endpoints.joined(separator: ","), "--ops", "50", "--token-file", app]

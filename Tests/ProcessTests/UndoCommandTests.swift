@@ -196,13 +196,13 @@ extension ProcessTests {
                 Self.functions + #"""
                     answer 'vikdb undo -prefix p/ -since \#(since)' 'touch shown; until [ -e go ]; do sleep 0.05; done'
                     """#)
-            try poll(within: 30, for: "the plan") {
+            try poll(for: "the plan") {
                 FileManager.default.fileExists(atPath: shell.path("shown")) ? () : nil
             }
             try await apply(sample.afterPlan, db)
             let planned = try await db.put("other", "")
             TextFile.write("", to: shell.path("go"))
-            #expect(try undo.wait(within: 30) == .code(sample.conflicts > 0 ? 2 : 0))
+            #expect(try undo.wait() == .code(sample.conflicts > 0 ? 2 : 0))
 
             let screen = TextFile.read(shell.path("screen"))
             for (action, count) in sample.plan { #expect(screen.contains("\(action) \(count) key") == (count > 0)) }

@@ -34,7 +34,7 @@ extension ProcessTests {
             for node in cluster.nodes {
                 sleep(1)
                 node.signal(SIGTERM)
-                #expect(try node.waitForExit(within: 20) == .code(0))
+                #expect(try node.waitForExit() == .code(0))
                 try node.start()
                 try node.waitUntilServing()
                 guard node !== cluster.nodes.last else { continue }
@@ -44,11 +44,11 @@ extension ProcessTests {
                 let answer = try node.client().request("PUT", "/raw/early", body: "", headers: ["If-None-Match: *"])
                 #expect([501, 307, 503].contains(answer.status), "\(answer.text)")
             }
-            _ = try poll(within: 30, for: "the new level") {
+            _ = try poll(for: "the new level") {
                 let leader = try cluster.waitForLeader()
                 return try leader.client().request("POST", "/kv/txn", body: Self.creation).status == 200 ? true : nil
             }
-            try poll(within: 30, for: "the newest level") {
+            try poll(for: "the newest level") {
                 try cluster.waitForLeader().status()?.level == Int(Level.newest.rawValue) ? () : nil
             }
             // A write from before the upgrade is still recognized.
@@ -61,9 +61,9 @@ extension ProcessTests {
             // Downgrading is no longer possible: the earlier build reports the unknown entry kind.
             let last = try #require(cluster.nodes.last)
             last.signal(SIGTERM)
-            _ = try last.waitForExit(within: 20)
+            _ = try last.waitForExit()
             try last.start(earlier)
-            #expect(try last.waitForExit(within: 10) == .code(1))
+            #expect(try last.waitForExit() == .code(1))
             #expect(last.log.contains("unknown entry kind 3"), "\(last.log)")
             try last.start()
             try last.waitUntilServing()
@@ -84,7 +84,7 @@ extension ProcessTests {
                 for node in cluster.nodes {
                     sleep(1)
                     node.signal(SIGTERM)
-                    #expect(try node.waitForExit(within: 20) == .code(0))
+                    #expect(try node.waitForExit() == .code(0))
                     try node.start(program, adding: flags)
                     try node.waitUntilReady()
                 }
@@ -97,7 +97,7 @@ extension ProcessTests {
             if level < Level.tokens.rawValue { #expect(try cluster.nodes.map(createToken) == [501, 501, 501]) }
             try restartAll(earlier)
             try restartAll(Program.vikdb)
-            try poll(within: 30, for: "the first token") { try createToken(at: cluster.nodes[0]) == 200 ? () : nil }
+            try poll(for: "the first token") { try createToken(at: cluster.nodes[0]) == 200 ? () : nil }
             try judge(try load.finish())
         }
     }

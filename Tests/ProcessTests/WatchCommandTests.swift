@@ -24,15 +24,15 @@ extension ProcessTests {
                     logs: "\(directory.path)/watcher\(first)")
             }
             defer { for watcher in watchers { watcher.kill() } }
-            _ = try poll(within: 10, for: "watchers") {
+            _ = try poll(for: "watchers") {
                 cluster.nodes.allSatisfy { Self.watchers(of: $0) == 1 } ? () : nil
             }
 
             var stored: [String] = []
-            for round in 0..<4 {
+            for round in 0..<Repetitions.choose(sample: 2, exhaustive: 4) {
                 for number in 0..<25 {
                     let key = "n/\(round)-\(number)"
-                    try poll(within: 20, for: "a write") { () -> Void? in
+                    try poll(for: "a write") { () -> Void? in
                         for node in cluster.nodes {
                             // A write without a response may have been applied, and must not be applied twice.
                             let answer = try? node.client(timeout: 5)
@@ -51,11 +51,33 @@ extension ProcessTests {
             }
             for (number, _) in watchers.enumerated() {
                 let output = "\(directory.path)/watcher\(number).out"
-                _ = try? poll(within: 20, for: "the last line") {
+                _ = try? poll(for: "the last line") {
                     TextFile.read(output).hasSuffix("\(stored.last!)\n") ? () : nil
                 }
                 #expect(TextFile.read(output).split(separator: "\n").map(String.init) == stored, "watcher \(number)")
             }
+        }
+
+        /// Without `progress=` it would wait for 15 s.
+        @Test func watchLeavesAFrozenNode() throws {
+            let cluster = ClusterProcess(flags: ClusterProcess.stableLeaderFlags)
+            defer { extendLifetime(cluster) }
+            try cluster.start()
+            let leader = try cluster.waitForLeader()
+            let follower = try #require(cluster.nodes.first { $0 !== leader })
+            try follower.waitUntilReady()
+            let directory = TemporaryDirectory()
+            defer { extendLifetime(directory) }
+            let endpoints = "127.0.0.1:\(follower.apiPort),127.0.0.1:\(leader.apiPort)"
+            let watcher = try ChildProcess(
+                Program.vikdb, ["watch", "-limit", "2", "-endpoints", endpoints], logs: directory.path + "/watch")
+            try poll(for: "the watcher") { Self.watchers(of: follower) == 1 ? () : nil }
+            #expect(try leader.client().request("PUT", "/raw/a", body: "1").status == 200)
+            try poll(for: "the first change") { watcher.output.isEmpty ? nil : () }
+            follower.signal(SIGSTOP)
+            #expect(try leader.client().request("PUT", "/raw/a", body: "2").status == 200)
+            #expect(try watcher.wait(within: 12) == .code(0))
+            #expect(watcher.output == "put\ta\t1\nput\ta\t2\n")
         }
 
         /// Commits reach a follower's watchers without waiting for its next heartbeat.
@@ -72,15 +94,17 @@ extension ProcessTests {
             var times: [Duration] = []
             for number in 0..<50 {
                 usleep(20_000)
-                let start = ContinuousClock.now
                 let answer = try leader.client().request("PUT", "/kv/\("k".pathKey)", body: #"{"value":""}"#)
+                // From the response on, so that the time which the commit spent on the disks does not count.
+                let start = ContinuousClock.now
                 #expect(answer.status == 200)
                 #expect(client.line()?.contains("change") == true, "\(number)")
                 times.append(ContinuousClock.now - start)
             }
             times.sort()
-            print("from a write to a follower's watcher: median \(times[25]), highest \(times[49])")
-            // The next heartbeat would come after 480 ms, since each write follows the last notification.
+            print("from a commit to a follower's watcher: median \(times[25]), highest \(times[49])")
+            // The next heartbeat would come 480 ms after the write began, since each write follows the last
+            // notification.
             #expect(times[25] < .milliseconds(150))
         }
 
@@ -112,9 +136,11 @@ extension ProcessTests {
         @Test func aWatchOutlastsAMissingScriptAndAKeyWithAZeroByte() throws {
             let single = try SingleNode()
             defer { extendLifetime(single) }
-            let (node, directory) = (single.process, TemporaryDirectory())
+            let node = single.process
+            let directory = TemporaryDirectory()
             defer { extendLifetime(directory) }
-            let (script, hidden) = (directory.path + "/script", directory.path + "/hidden")
+            let script = directory.path + "/script"
+            let hidden = directory.path + "/hidden"
             TextFile.write(#"echo "$VIKDB_KEY"; readlink /proc/self/fd/0 >&2"#, to: script)
             chmod(script, 0o700)
             let watcher = try ChildProcess(
@@ -123,12 +149,12 @@ extension ProcessTests {
                     "TMPDIR=\(directory.path)", Program.vikdb, "watch", "-limit", "3", "-endpoints",
                     "127.0.0.1:\(node.apiPort)", "--", script,
                 ], logs: directory.path + "/watcher")
-            try poll(within: 10, for: "the watch") { Self.watchers(of: node) == 1 ? () : nil }
+            try poll(for: "the watch") { Self.watchers(of: node) == 1 ? () : nil }
             rename(script, hidden)
             for key in ["a", "b%00", "c"] { _ = try node.client().request("PUT", "/raw/\(key)", body: "value") }
-            try poll(within: 10, for: "the first attempt") { watcher.errors.contains("retrying") ? () : nil }
+            try poll(for: "the first attempt") { watcher.errors.contains("retrying") ? () : nil }
             rename(hidden, script)
-            #expect(try watcher.wait(within: 10) == .code(0))
+            #expect(try watcher.wait() == .code(0))
             #expect(watcher.output == "a\nc\n")
             #expect(watcher.errors.contains("skipped b"))
             #expect(watcher.errors.contains("\(directory.path)/vikdb-"))
@@ -151,17 +177,23 @@ extension ProcessTests {
             for key in keys { _ = try node.client().request("PUT", "/raw/\(key)", body: value) }
             let directory = TemporaryDirectory()
             defer { extendLifetime(directory) }
+            // The pipe takes one byte, and then nothing while `hold` exists. That stops the stream partway.
+            let hold = directory.path + "/hold"
+            let started = directory.path + "/started"
+            TextFile.write("", to: hold)
             let command =
-                "timeout 30 \(Program.vikdb) watch -initial -endpoints 127.0.0.1:\(node.apiPort) "
-                + #"| { sleep 2; awk '{ print substr($0, 1, 12); fflush() } /^put\tz/ { exit }'; }"#
+                "timeout 120 \(Program.vikdb) watch -initial -endpoints 127.0.0.1:\(node.apiPort) "
+                + "| { head -c 1 >\(started); while [ -e \(hold) ]; do sleep 0.05; done; "
+                + #"awk '{ print substr($0, 1, 12); fflush() } /^put\tz/ { exit }'; }"#
             let watcher = try ChildProcess("/bin/sh", ["-c", command], logs: directory.path + "/watcher")
             defer { watcher.kill() }
-            sleep(1)
+            try poll(for: "the first byte") { TextFile.bytes(started).isEmpty ? nil : () }
             node.kill()
+            unlink(hold)
             try node.start()
             try node.waitUntilServing()
             // The command exits once its output pipe is closed.
-            _ = try poll(within: 20, for: "the last change") {
+            _ = try poll(for: "the last change") {
                 _ = try? node.client().request("PUT", "/raw/z", body: "end")
                 usleep(100_000)
                 return watcher.ended

@@ -25,10 +25,24 @@ final class ChildProcess: Sendable {
         posix_spawn_file_actions_addopen(&actions, STDIN_FILENO, "/dev/null", O_RDONLY, 0)
         posix_spawn_file_actions_addopen(&actions, STDOUT_FILENO, outputPath, flags, 0o600)
         posix_spawn_file_actions_addopen(&actions, STDERR_FILENO, errorPath, flags, 0o600)
+
+        // Ignored and blocked signals are inherited. Test threads block signals, nohup ignores SIGHUP, and a shell
+        // ignores SIGINT and SIGQUIT in a background job. None of that may reach the program.
+        var attributes = posix_spawnattr_t()
+        posix_spawnattr_init(&attributes)
+        defer { posix_spawnattr_destroy(&attributes) }
+        var allSignals = sigset_t()
+        sigfillset(&allSignals)
+        posix_spawnattr_setsigdefault(&attributes, &allSignals)
+        var noSignals = sigset_t()
+        sigemptyset(&noSignals)
+        posix_spawnattr_setsigmask(&attributes, &noSignals)
+        posix_spawnattr_setflags(&attributes, Int16(POSIX_SPAWN_SETSIGDEF | POSIX_SPAWN_SETSIGMASK))
+
         var argv: [UnsafeMutablePointer<CChar>?] = ([executable] + arguments).map { strdup($0) } + [nil]
         defer { for argument in argv { free(argument) } }
         var child: pid_t = 0
-        let code = posix_spawn(&child, executable, &actions, nil, &argv, environ)
+        let code = posix_spawn(&child, executable, &actions, &attributes, &argv, environ)
         guard code == 0 else {
             throw TimedOut(description: "cannot run \(executable): \(String(cString: strerror(code)))")
         }
@@ -58,7 +72,7 @@ final class ChildProcess: Sendable {
         exit.withLock { reap(&$0, WNOHANG) }
     }
 
-    func wait(within seconds: Double) throws -> Exit {
+    func wait(within seconds: Double = hangTimeout) throws -> Exit {
         try poll(within: seconds, everyMilliseconds: 2, for: "the end of process \(id)") { ended }
     }
 
@@ -80,7 +94,7 @@ struct Finished {
     let output: String
     let errors: String
 
-    init(_ executable: String, _ arguments: [String], within seconds: Double = 30) throws {
+    init(_ executable: String, _ arguments: [String], within seconds: Double = hangTimeout) throws {
         let logs = TemporaryDirectory()
         defer { extendLifetime(logs) }
         let child = try ChildProcess(executable, arguments, logs: logs.path + "/run")

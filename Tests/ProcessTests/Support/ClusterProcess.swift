@@ -1,5 +1,6 @@
 import Glibc
 import Synchronization
+import Testing
 import VikTestSupport
 
 /// A `vikdb` that a test starts, kills and restarts with the same flags and directories. Thread-safe.
@@ -52,7 +53,7 @@ final class NodeProcess: Sendable {
         for name in ["wal", "sstables"] { TemporaryDirectory.removeTree("\(directory)/\(name)") }
     }
 
-    func waitForExit(within seconds: Double) throws -> ChildProcess.Exit {
+    func waitForExit(within seconds: Double = hangTimeout) throws -> ChildProcess.Exit {
         guard let process = process.withLock({ $0 }) else {
             throw TimedOut(description: "\(nodeName) was never started")
         }
@@ -74,7 +75,7 @@ final class NodeProcess: Sendable {
 
     /// Waits for a log line. Logging is asynchronous, so another process may exit before this one has logged why.
     func waitForLine(_ text: String) throws {
-        try poll(within: 10, for: "\(nodeName) logging “\(text)”") { log.contains(text) ? () : nil }
+        try poll(for: "\(nodeName) logging “\(text)”") { log.contains(text) ? () : nil }
     }
 
     func client(timeout: Int = 8) -> HTTPClient {
@@ -86,8 +87,8 @@ final class NodeProcess: Sendable {
         try? client(timeout: 2).request("GET", "/cluster/status").json()
     }
 
-    func waitUntilServing(within seconds: Double = 20) throws {
-        _ = try poll(within: seconds, for: "\(nodeName) serving; its log:\n\(log)") {
+    func waitUntilServing() throws {
+        _ = try poll(for: "\(nodeName) serving; its log:\n\(log)") {
             try requireRunning()
             return status()
         }
@@ -96,6 +97,13 @@ final class NodeProcess: Sendable {
 
 /// Nodes that form one cluster on this machine, and the directory that they live in.
 final class ClusterProcess: Sendable {
+    /// The flags for a test that assumes one leader throughout. With the default timeout, a busy machine can delay
+    /// heartbeats for long enough to cause an election, and one slow fdatasync can cost a leader its office or fail a
+    /// transfer.
+    static let stableLeaderFlags: [String] = ["-election-timeout", "1500-3000"]
+    /// The longest election timeout of ``stableLeaderFlags``, in seconds.
+    static let stableLeaderTimeout: Double = 3
+
     let nodes: [NodeProcess]
     /// The value of `-cluster`; empty for nodes made by the caller.
     let replicationAddresses: String
@@ -139,7 +147,7 @@ final class ClusterProcess: Sendable {
     }
 
     /// Waits until one of the nodes reports that it is the leader.
-    func waitForLeader(among some: [NodeProcess]? = nil, within seconds: Double = 30) throws -> NodeProcess {
+    func waitForLeader(among some: [NodeProcess]? = nil, within seconds: Double = hangTimeout) throws -> NodeProcess {
         let candidates = some ?? nodes
         do {
             return try poll(within: seconds, for: "a leader") {
@@ -148,6 +156,19 @@ final class ClusterProcess: Sendable {
         } catch {
             let logs = candidates.map { "\($0.nodeName):\n\($0.log)" }.joined(separator: "\n")
             throw TimedOut(description: "\(error)\n\(logs)")
+        }
+    }
+
+    /// Sends a PUT to the leader, and retries it while elections get in the way. It may be applied more than once.
+    func putAtLeader(_ target: String, body: String, among some: [NodeProcess]? = nil) throws {
+        var last = "no response"
+        try poll(for: "PUT \(target): \(last)") { () throws -> Void? in
+            let leader = try waitForLeader(among: some)
+            guard let response = try? leader.client().request("PUT", target, body: body) else { return nil }
+            last = response.text
+            if response.status == 307 || response.status == 503 { return nil }
+            try #require(response.status == 200, "\(response.text)")
+            return ()
         }
     }
 

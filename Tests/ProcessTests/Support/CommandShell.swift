@@ -17,7 +17,7 @@ final class CommandShell {
 
     @discardableResult
     func run(_ script: String) throws -> Finished {
-        try Finished("/usr/bin/env", arguments(script), within: 60)
+        try Finished("/usr/bin/env", arguments(script), within: 2 * hangTimeout)
     }
 
     /// - Parameter name: its output goes to files of this name.

@@ -42,7 +42,7 @@ final class Filling {
     /// Retries until acknowledged. No other client writes these keys, so applying a write twice is harmless.
     private func send(_ method: String, _ path: String, _ body: String?) throws {
         var last = "no answer"
-        _ = try poll(within: 10, everyMilliseconds: 5, for: "\(method) \(path) acknowledged: \(last)") {
+        _ = try poll(everyMilliseconds: 5, for: "\(method) \(path) acknowledged: \(last)") {
             if leader == nil { leader = try cluster.waitForLeader().client() }
             let answer = try? leader!.request(method, path, body: body)
             if answer?.status == 200 { return true }
@@ -69,7 +69,7 @@ extension ClusterProcess {
         while let target = path {
             let pages = try clients.map { client in
                 // A node may wait for its leader longer than `-request-wait` on a busy machine.
-                try poll(within: 10, for: "\(target) answered") {
+                try poll(for: "\(target) answered") {
                     let page = try client.request("GET", target)
                     return page.status == 503 ? nil : page
                 }
@@ -93,7 +93,12 @@ extension ClusterProcess {
             }
             path = page.more == true ? page.nextPath : nil
         }
-        let hashes = try clients.map { try $0.request("GET", "/cluster/state-hash").text }
+        let hashes: [String] = try clients.map { client in
+            try poll(for: "a state hash") { () throws -> String? in
+                let answer = try client.request("GET", "/cluster/state-hash")
+                return answer.status == 503 ? nil : answer.text
+            }
+        }
         #expect(hashes.allSatisfy { $0 == hashes[0] && $0.contains("\"hash\"") }, "\(hashes)")
         #expect(
             missing.isEmpty && wrong == 0, "\(missing.count) of \(contents.count) keys lost, \(wrong) not as written")

@@ -120,7 +120,8 @@ private final class DialledRelay: Relay {
         guard context != nil, (try? socket.pipeline.syncOperations.addHandler(other)) != nil else {
             return socket.close(promise: nil)
         }
-        (partner, other.partner) = (other, self)
+        partner = other
+        other.partner = self
         read(true)
     }
 

@@ -7,7 +7,7 @@ func judge(_ history: History) throws {
     let ok = history.operations.count { $0.outcome == .ok }
     let unknown = history.operations.count { $0.outcome == .unknown }
     print("history: \(history.operations.count) operations, \(ok) ok, \(unknown) of unknown outcome")
-    #expect(ok > 200, "a history of failures proves nothing")
+    #expect(ok > History.minSuccesses, "a history of failures proves nothing")
     let verdict = LinearizabilityChecker.check(history)
     if verdict != .linearizable {
         let path = "/tmp/vikdb-history-\(getpid())-\(UInt32.random(in: 0...UInt32.max)).jsonl"
@@ -17,6 +17,9 @@ func judge(_ history: History) throws {
 }
 
 extension History {
+    /// A history must have more successful operations than this, or it is linearizable for lack of evidence.
+    static let minSuccesses: Int = 200
+
     private var writes: [HistoryOperation] { operations.filter { $0.kind != .get } }
 
     /// The longest gap in seconds between consecutive acknowledged writes, or between the last of them and the last
@@ -31,10 +34,10 @@ extension History {
 
     /// A summary of the failed operations.
     var failures: String {
-        let refused = writes.count { $0.outcome == .notApplied }
+        let rejected = writes.count { $0.outcome == .notApplied }
         let unknown = writes.count { $0.outcome == .unknown }
         let reads = operations.count { $0.kind == .get && $0.outcome != .ok }
-        return "\(refused) writes refused, \(unknown) of unknown outcome, \(reads) reads not answered"
+        return "\(rejected) writes refused, \(unknown) of unknown outcome, \(reads) reads not answered"
     }
 
     /// The duration of the slowest successful read, in seconds.

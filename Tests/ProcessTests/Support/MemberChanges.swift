@@ -13,7 +13,7 @@ extension ClusterProcess {
     /// A member added as a voter is promoted automatically.
     func waitForVoter(_ node: NodeProcess) throws {
         let start = monotonicNanoseconds()
-        _ = try poll(within: 15, for: "\(node.nodeName) a voter; its log:\n\(node.log)") {
+        _ = try poll(for: "\(node.nodeName) a voter; its log:\n\(node.log)") {
             let members = try? waitForLeader().members()
             return members?.first { $0.nodeId == node.nodeName }?.role == "voter" ? true : nil
         }
@@ -28,7 +28,7 @@ extension ClusterProcess {
     private func change(
         _ method: String, _ path: String, _ body: String? = nil, at leader: NodeProcess
     ) throws -> HTTPAnswer {
-        try poll(within: 5, for: "\(method) \(path) answered") {
+        try poll(for: "\(method) \(path) answered") {
             let answer = try leader.administer(method, path, body)
             return try answer.status == 503 && answer.json().outcome == nil ? nil : answer
         }
@@ -37,7 +37,7 @@ extension ClusterProcess {
     /// Makes `node` the leader, retrying if a transfer fails or another node wins.
     func moveOffice(to node: NodeProcess) throws {
         var last = ""
-        _ = try poll(within: 10, everyMilliseconds: 100, for: "\(node.nodeName) leading: \(last)") {
+        _ = try poll(everyMilliseconds: 100, for: "\(node.nodeName) leading: \(last)") {
             let leader = try waitForLeader()
             if leader === node { return true }
             last = try leader.handOver(to: node).text

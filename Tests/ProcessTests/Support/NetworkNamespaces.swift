@@ -8,6 +8,7 @@ final class NetworkNamespaces: Sendable {
     static let isWanted = geteuid() == 0 || getenv("CI").map { String(cString: $0) } == "true"
 
     let count: Int
+    /// If this process is killed, `scripts/run-tests.py` finds what is left by this prefix.
     private let tag = "vk\(getpid())"
     private let subnet = NetworkNamespaces.reservedSubnet
     /// In the block set aside for tests of network devices (RFC 2544).
@@ -85,7 +86,7 @@ final class NetworkNamespaces: Sendable {
     func prefixWithoutNames(_ number: Int, in directory: String) throws -> [String] {
         let file = "\(directory)/resolv.conf"
         // The name server is an address in this subnet whose packets are dropped.
-        TextFile.write("nameserver \(subnet).250\noptions timeout:5 attempts:2\n", to: file)
+        TextFile.write("nameserver \(subnet).250\noptions timeout:30 attempts:2\n", to: file)
         try ip(
             "-n \(name(number)) neigh replace \(subnet).250 lladdr 02:00:00:00:00:01 nud permanent dev eth0")
         return try prefix(number) + [

@@ -32,7 +32,7 @@ final class NginxProxy: Sendable {
         process = try ChildProcess(
             "/usr/sbin/nginx", ["-p", directory.path, "-e", "error.log", "-c", "nginx.conf"],
             logs: directory.path + "/nginx")
-        try poll(within: 10, for: "nginx; \(process.errors)") {
+        try poll(for: "nginx; \(process.errors)") {
             (try? client().request("GET", "/readyz"))?.status == 200 ? () : nil
         }
     }
@@ -40,7 +40,7 @@ final class NginxProxy: Sendable {
     deinit {
         // nginx stops its workers only in an orderly shutdown.
         process.signal(SIGTERM)
-        _ = try? process.wait(within: 10)
+        _ = try? process.wait()
     }
 
     static var documentedRules: String? {

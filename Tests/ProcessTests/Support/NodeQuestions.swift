@@ -8,7 +8,7 @@ extension NodeProcess {
         try? client(timeout: 2).request("GET", "/readyz")
     }
 
-    func waitUntilReady(within seconds: Double = 20) throws {
+    func waitUntilReady(within seconds: Double = hangTimeout) throws {
         _ = try poll(
             within: seconds, for: "\(nodeName) ready: \(readiness()?.text ?? "no answer"); its log:\n\(log)"
         ) {

@@ -40,7 +40,11 @@ final class RecordedLoad: Sendable {
         known.change { $0 = cluster.nodes.indices.filter { place in nodes.contains { $0 === cluster.nodes[place] } } }
     }
 
-    var successCount: Int { successes.value }
+    /// Waits until the clients have completed `count` more operations.
+    func waitForSuccesses(_ count: Int) throws {
+        let target = successes.value + count
+        try poll(for: "\(count) more successful operations") { successes.value >= target ? () : nil }
+    }
 
     func start(seed: UInt64) {
         let workers = Workers(mix.clients) { [self] number in
@@ -73,19 +77,21 @@ final class RecordedLoad: Sendable {
         stop.raise()
     }
 
-    /// Stops the clients, then rereads every key on every node: acknowledged writes must still be there.
+    /// Stops the clients once the history is long enough to judge, then rereads every key on every node: acknowledged
+    /// writes must still be there.
     ///
     /// - Parameter some: the nodes to read from; all by default.
     func finish(at some: [NodeProcess]? = nil) throws -> History {
+        try poll(for: "a history that is long enough") { successes.value > History.minSuccesses ? () : nil }
         stop.raise()
-        try workers.withLock { $0 }?.wait(within: 60)
+        try workers.withLock { $0 }?.wait()
         var all = records.withLock { $0 }
         var reader = RecordingClient(number: mix.clients, cluster: cluster, known: known)
         for key in Set(all.map(\.key)).sorted() {
             for node in cluster.nodes.indices where some?.contains(where: { $0 === cluster.nodes[node] }) ?? true {
-                guard reader.get(key, at: node) == .ok else {
-                    throw TimedOut(
-                        description: "\(key) could not be read from \(cluster.nodes[node].nodeName) at the end")
+                // An election may make a read fail.
+                try poll(for: "a last read of \(key) at \(cluster.nodes[node].nodeName)") {
+                    reader.get(key, at: node) == .ok ? () : nil
                 }
             }
         }

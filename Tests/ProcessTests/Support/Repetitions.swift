@@ -1,10 +1,19 @@
 import Glibc
+import VikTestSupport
 
-/// Iteration counts and sizes for tests. They are small for `make test`, and the environment variables listed in
-/// docs/testing.md raise them.
+/// Iteration counts and sizes for tests. A plain `make test` runs a sample, CI runs the exhaustive amount, and the
+/// environment variables listed in docs/testing.md override both.
 enum Repetitions {
     /// How long one test may take. Long runs need more.
     static let maxMinutes = count("VIK_MINUTES", default: 4)
+
+    static func choose<Value>(sample: Value, exhaustive: Value) -> Value {
+        Seeds.isExhaustive ? exhaustive : sample
+    }
+
+    static func count(_ variable: String, sample: Int, exhaustive: Int) -> Int {
+        count(variable, default: choose(sample: sample, exhaustive: exhaustive))
+    }
 
     static func count(_ variable: String, default small: Int) -> Int {
         guard let text = getenv(variable) else { return small }

@@ -7,14 +7,15 @@ final class SecuredCluster: Sendable {
     let rootTokenFile: String
     private let directory = TemporaryDirectory()
 
-    init() throws {
+    init(flags: [String] = []) throws {
         let secretFile = directory.path + "/cluster.secret"
         rootTokenFile = directory.path + "/root.token"
         for (path, prefix) in [(secretFile, ""), (rootTokenFile, "root.")] {
             TextFile.write(prefix + (try Finished(Program.vikdb, ["secret"]).output), to: path)
             chmod(path, 0o600)
         }
-        cluster = ClusterProcess(flags: ["-cluster-secret-file", secretFile, "-root-token-file", rootTokenFile])
+        let credentials = ["-cluster-secret-file", secretFile, "-root-token-file", rootTokenFile]
+        cluster = ClusterProcess(flags: credentials + flags)
         try cluster.start()
     }
 

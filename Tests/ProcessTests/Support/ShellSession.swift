@@ -14,7 +14,8 @@ final class ShellSession {
         let path = directory.path
         TextFile.write("#!/bin/sh\necho ${2:-$PPID} > $1.new && mv $1.new $1.pid\n", to: path + "/note")
         chmod(path + "/note", 0o700)
-        var (other, name) = (Int32(-1), [CChar](repeating: 0, count: 64))
+        var other = Int32(-1)
+        var name = [CChar](repeating: 0, count: 64)
         if hasTerminal {
             try #require(openpty(&terminal, &other, &name, nil, nil) == 0)
             for descriptor in [terminal, other] { _ = fcntl(descriptor, F_SETFD, FD_CLOEXEC) }
@@ -25,7 +26,7 @@ final class ShellSession {
         shell = try ChildProcess(
             "/usr/bin/env",
             [
-                "--default-signal", "--chdir", path, "LOCK=" + lock.joined(separator: " "), "/bin/sh", "-c",
+                "--chdir", path, "LOCK=" + lock.joined(separator: " "), "/bin/sh", "-c",
                 "PATH=\(path):$PATH exec " + start, script,
             ], logs: path + "/shell")
     }
@@ -40,7 +41,7 @@ final class ShellSession {
 
     /// Waits for `note NAME`.
     func process(_ name: String) throws -> pid_t {
-        let id = try poll(within: 15, for: "\(name); \(shell.errors)") {
+        let id = try poll(for: "\(name); \(shell.errors)") {
             pid_t(TextFile.read(path(name + ".pid")).dropLast())
         }
         noted.append(id)

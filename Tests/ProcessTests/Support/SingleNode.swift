@@ -28,7 +28,7 @@ final class SingleNode: Sendable {
     /// Even a standalone node must elect itself before it accepts writes.
     func waitUntilReady() throws {
         let client = process.client(timeout: 2)
-        _ = try poll(within: 20, for: "the node's first read; its log:\n\(process.log)") {
+        _ = try poll(for: "the node's first read; its log:\n\(process.log)") {
             try process.requireRunning()
             return (try? client.request("GET", "/kv/\("none".pathKey)")).flatMap { $0.status == 404 ? true : nil }
         }
@@ -46,6 +46,6 @@ final class SingleNode: Sendable {
 
     func stop() throws {
         process.signal(SIGTERM)
-        _ = try process.waitForExit(within: 10)
+        _ = try process.waitForExit()
     }
 }

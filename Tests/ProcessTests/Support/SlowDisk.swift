@@ -14,6 +14,11 @@ final class SlowDisk: Sendable {
         ["/usr/bin/env", "LD_PRELOAD=\(library.path)", "VIK_SLOW_DISK=\(Self.toggle(directory))"]
     }
 
+    /// The command prefix that delays every fdatasync of a program. The delay must be less than a second.
+    func prefix(delayMilliseconds: Int) -> [String] {
+        ["/usr/bin/env", "LD_PRELOAD=\(library.path)", "VIK_SYNC_MILLISECONDS=\(delayMilliseconds)"]
+    }
+
     /// Delays each subsequent fdatasync by two seconds.
     func begin(at node: NodeProcess) {
         TextFile.write("", to: Self.toggle(node.directory))

@@ -70,7 +70,8 @@ final class SurroundedCluster: Sendable {
         self.network = network
         let calls = try FailingCalls(always: "flock=NFS")
         let clocks = try PreloadedLibrary("moved-clock.c")
-        (self.calls, self.clocks) = (calls, clocks)
+        self.calls = calls
+        self.clocks = clocks
         let root = directory.path
         let list = (0..<3).map { "\(Self.host($0, of: network, in: surroundings)):8081" }.joined(separator: ",")
         nodes = try (0..<3).map { number in
@@ -160,7 +161,7 @@ final class SurroundedCluster: Sendable {
     func waitUntilReady(_ node: NodeProcess) throws {
         var last = "no answer"
         _ = try poll(
-            within: 30, everyMilliseconds: 100, for: "\(node.nodeName) ready: \(last); its log:\n\(node.log)"
+            everyMilliseconds: 100, for: "\(node.nodeName) ready: \(last); its log:\n\(node.log)"
         ) { () throws -> Bool? in
             for node in nodes where surroundings.isLate && (try? node.requireRunning()) == nil {
                 usleep(500_000)
@@ -193,6 +194,6 @@ final class SurroundedCluster: Sendable {
         guard let id = node.processID else { throw TimedOut(description: "\(node.nodeName) does not run") }
         let children = surroundings == .firstProcess ? TextFile.read("/proc/\(id)/task/\(id)/children") : ""
         kill(children.split(separator: " ").first.flatMap { pid_t($0) } ?? id, SIGTERM)
-        return try node.waitForExit(within: 10)
+        return try node.waitForExit()
     }
 }

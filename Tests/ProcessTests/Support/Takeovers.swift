@@ -12,7 +12,7 @@ struct Takeovers {
         let clients = nodes.map { $0.client(timeout: 2) }
         let body = #"{"value":"\#(value.base64)"}"#
         seconds.append(
-            try poll(within: 20, everyMilliseconds: 1, for: "an accepted write after the leader's end") {
+            try poll(everyMilliseconds: 1, for: "an accepted write after the leader's end") {
                 for client in clients {
                     let answer = try? client.request("PUT", "/kv/\(Self.probe.pathKey)", body: body)
                     if answer?.status == 200 { return secondsSince(start) }

@@ -27,7 +27,7 @@ final class Workers: Sendable {
         }
     }
 
-    func wait(within seconds: Double) throws {
+    func wait(within seconds: Double = hangTimeout) throws {
         _ = try poll(within: seconds, for: "the end of the load") { left.withLock { $0 == 0 } ? true : nil }
     }
 }

@@ -1,5 +1,5 @@
 /* An LD_PRELOAD library that delays fdatasync by two seconds while the file named by VIK_SLOW_DISK exists. If the file
-   is not empty, fdatasync blocks until it is removed. */
+   is not empty, fdatasync blocks until it is removed. VIK_SYNC_MILLISECONDS, below 1000, delays every fdatasync. */
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <stdlib.h>
@@ -18,6 +18,8 @@ static void pause_for(struct timespec rest) {
 }
 
 int fdatasync(int descriptor) {
+    const char *delay = getenv("VIK_SYNC_MILLISECONDS");
+    if (delay != NULL) pause_for((struct timespec){.tv_nsec = atol(delay) * 1000000});
     const char *path = getenv("VIK_SLOW_DISK");
     struct stat file;
     if (path != NULL && stat(path, &file) == 0) {

@@ -1,0 +1,226 @@
+"""One HTTP/1.1 connection to a node: h11 on a non-blocking socket."""
+
+import contextlib
+import errno
+import os
+import socket
+import ssl
+import threading
+from collections.abc import Callable
+from concurrent.futures import Future
+from dataclasses import dataclass
+from typing import Any, TypeVar
+
+import h11
+
+from ._runtime import Runtime, now
+from ._settings import Endpoint
+
+T = TypeVar("T")
+Address = tuple[socket.AddressFamily, socket.SocketKind, int, str, Any]
+
+# The limit for a response, and for one line of a watch.
+MAX_BODY_BYTES = 256 << 20
+# Less than the minute after which a node closes an idle connection, which could coincide with a request.
+MAX_IDLE_TIME = 30
+PIECE_BYTES = 64 << 10
+
+
+@dataclass
+class Limit:
+    """How long a node may be silent at a time, and when to stop even if it is not."""
+
+    silence: float
+    deadline: float
+
+    def next_deadline(self) -> float:
+        return min(now() + self.silence, self.deadline)
+
+
+def rejects_certificate(error: OSError) -> bool:
+    """Whether this is a node's alert about the client's certificate. With TLS 1.3 it arrives after the request."""
+    reason = getattr(error, "reason", None) or ""
+    return "_ALERT_" in reason and ("CERTIFICATE" in reason or "UNKNOWN_CA" in reason)
+
+
+class Connection:
+    """Every failure is an OSError. After one, or after a cancellation, the owner must close the connection."""
+
+    def __init__(self, endpoint: Endpoint, sock: socket.socket, runtime: Runtime) -> None:
+        self.endpoint = endpoint
+        self._socket = sock
+        self._runtime = runtime
+        self._http = h11.Connection(h11.CLIENT)
+        self._process = os.getpid()
+        self._idle_since = now()
+
+    @classmethod
+    async def open(cls, endpoint: Endpoint, tls: ssl.SSLContext | None, runtime: Runtime, limit: Limit) -> "Connection":
+        deadline = limit.next_deadline()
+        addresses = await _resolve(endpoint, runtime, deadline)
+        connection = cls(endpoint, await _connect_to_any(addresses, runtime, deadline), runtime)
+        try:
+            if tls:
+                secure = tls.wrap_socket(
+                    connection._socket, server_hostname=endpoint.host, do_handshake_on_connect=False
+                )
+                connection._socket = secure
+                await connection._when_ready(limit.next_deadline(), secure.do_handshake)
+        except BaseException:
+            connection.close()
+            raise
+        return connection
+
+    async def send(self, method: str, target: str, headers: dict[str, str], body: bytes, limit: Limit) -> None:
+        fields = [(b"Host", self.endpoint.authority.encode())]
+        fields += [(name.encode(), value.encode()) for name, value in headers.items()]
+        if body:
+            fields += [(b"Content-Type", b"application/json"), (b"Content-Length", b"%d" % len(body))]
+        events = (h11.Request(method=method, target=target, headers=fields), h11.Data(body), h11.EndOfMessage())
+        rest = memoryview(b"".join(self._http.send(event) or b"" for event in events))
+        try:
+            while rest:
+                piece = rest[:PIECE_BYTES]
+                count = await self._when_ready(limit.next_deadline(), self._socket.send, piece, writing=True)
+                rest = rest[count:]
+        except OSError:
+            self._raise_pending_alert()
+            raise
+
+    async def read_head(self, limit: Limit) -> tuple[int, dict[str, str]]:
+        while not isinstance(event := await self._next_event(limit), h11.Response):
+            pass
+        return event.status_code, {name.decode(): value.decode("latin-1") for name, value in event.headers}
+
+    async def read_piece(self, limit: Limit) -> bytes | None:
+        """None at the end of the body. Unlike the other methods, it may be called again after a TimeoutError."""
+        event = await self._next_event(limit)
+        return bytes(event.data) if isinstance(event, h11.Data) else None
+
+    async def read_body(self, limit: Limit) -> bytes:
+        body = bytearray()
+        while (piece := await self.read_piece(limit)) is not None:
+            body += piece
+            if len(body) > MAX_BODY_BYTES:
+                raise ConnectionError(f"the response is larger than {MAX_BODY_BYTES >> 20} MiB")
+        return bytes(body)
+
+    def finish(self) -> bool:
+        """Ends an exchange. Returns whether the connection can carry another."""
+        if (
+            self._http.our_state is not h11.DONE
+            or self._http.their_state is not h11.DONE
+            or self._http.trailing_data[0]
+        ):
+            return False
+        self._http.start_next_cycle()
+        self._idle_since = now()
+        return True
+
+    @property
+    def is_usable(self) -> bool:
+        """Whether this idle connection is still open, and is not the parent's after a fork."""
+        if self._process != os.getpid() or now() - self._idle_since > MAX_IDLE_TIME:
+            return False
+        try:
+            self._socket.recv(1)
+        except OSError as error:
+            return isinstance(error, BlockingIOError | ssl.SSLWantReadError)
+        return False
+
+    def close(self) -> None:
+        # Without a shutdown, which after a fork would end the connection for the other process too.
+        self._socket.close()
+
+    def _raise_pending_alert(self) -> None:
+        """A node that closes the connection during a long request may have said why."""
+        try:
+            self._socket.recv(1)
+        except OSError as error:
+            if rejects_certificate(error):
+                raise
+
+    async def _next_event(self, limit: Limit) -> object:
+        try:
+            while (event := self._http.next_event()) is h11.NEED_DATA:
+                if self._process != os.getpid():
+                    raise ConnectionError("the connection belongs to the parent process")
+                if now() >= limit.deadline:
+                    raise TimeoutError("no response in time")
+                deadline = limit.next_deadline()
+                # Waiting first lets other tasks run, even if the node always has more to send.
+                await self._runtime.wait(self._socket, deadline - now())
+                self._http.receive_data(await self._when_ready(deadline, self._socket.recv, PIECE_BYTES))
+        except h11.RemoteProtocolError:
+            if self._http.trailing_data[1]:
+                raise ConnectionError("the connection was closed; check whether the node expects https") from None
+            raise ConnectionError("the response is not HTTP") from None
+        return event
+
+    async def _when_ready(self, deadline: float, action: Callable[..., T], *arguments: Any, writing: bool = False) -> T:
+        while True:
+            try:
+                return action(*arguments)
+            except BlockingIOError:
+                needs_room = writing
+            except (ssl.SSLWantReadError, ssl.SSLWantWriteError) as error:
+                needs_room = isinstance(error, ssl.SSLWantWriteError)
+            if now() >= deadline:
+                raise TimeoutError("no response in time")
+            await self._runtime.wait(self._socket, deadline - now(), writing=needs_room)
+
+
+async def _resolve(endpoint: Endpoint, runtime: Runtime, deadline: float) -> list[Address]:
+    def look_up(flags: int) -> list[Address]:
+        return list(socket.getaddrinfo(endpoint.host.encode(), endpoint.port, type=socket.SOCK_STREAM, flags=flags))
+
+    with contextlib.suppress(socket.gaierror):
+        return look_up(socket.AI_NUMERICHOST)
+
+    # The resolver has no timeout, so it gets a thread that can be left behind.
+    result: Future[list[Address]] = Future()
+    reader, writer = socket.socketpair()
+
+    def work() -> None:
+        try:
+            result.set_result(look_up(0))
+        except OSError as error:
+            result.set_exception(error)
+        with writer, contextlib.suppress(OSError):
+            writer.shutdown(socket.SHUT_WR)
+
+    with reader:
+        threading.Thread(target=work, name="vikdb resolver", daemon=True).start()
+        await runtime.wait(reader, deadline - now())
+    if not result.done():
+        raise TimeoutError("the name was not resolved in time")
+    return result.result()
+
+
+async def _connect_to_any(addresses: list[Address], runtime: Runtime, deadline: float) -> socket.socket:
+    for index, address in enumerate(addresses[:-1]):
+        with contextlib.suppress(OSError):
+            return await _connect(address, runtime, (deadline - now()) / (len(addresses) - index))
+    return await _connect(addresses[-1], runtime, deadline - now())
+
+
+async def _connect(address: Address, runtime: Runtime, seconds: float) -> socket.socket:
+    family, kind, protocol, _, destination = address
+    sock = socket.socket(family, kind, protocol)
+    try:
+        sock.setblocking(False)
+        sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        status = sock.connect_ex(destination)
+        if status == errno.EINPROGRESS:
+            await runtime.wait(sock, seconds, writing=True)
+            status = sock.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR)
+        if status:
+            raise OSError(status, os.strerror(status))
+        try:
+            sock.getpeername()
+        except OSError:
+            raise TimeoutError("no connection in time") from None
+    except BaseException:
+        sock.close()
+        raise
+    return sock

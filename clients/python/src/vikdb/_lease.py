@@ -1,0 +1,166 @@
+"""`lease`, and what it shares with `lock`: a block that depends on a lease, and must learn when that is lost."""
+
+import asyncio
+import sys
+import threading
+from typing import Any, TypeVar
+
+from ._arguments import Duration, ttl_seconds
+from ._errors import LeaseLost
+from ._keeper import LeaseKeeper
+from ._recipe import Host, Recipe, TaskHost, ThreadHost, guarded_exit
+from ._router import Router
+
+
+class LeaseRecipe(Recipe):
+    def __init__(self, router: Router, ttl: Duration) -> None:
+        super().__init__(router)
+        self.ttl = ttl_seconds(ttl)
+        self.keeper: LeaseKeeper | None = None
+        self.is_released = False
+
+    @property
+    def is_held(self) -> bool:
+        if not self.is_ready or self.is_released or self.failure or self.is_inherited:
+            return False
+        return self.keeper is not None and self.keeper.is_valid
+
+    async def run(self) -> None:
+        keeper = await self.grant()
+        self.mark_ready()
+        await keeper.keep_alive()
+
+    async def grant(self) -> LeaseKeeper:
+        self.keeper = await LeaseKeeper.grant(self.router, self.ttl)
+        return self.keeper
+
+    async def clean_up(self) -> None:
+        self.is_released = True
+        if self.keeper:
+            await self.keeper.revoke()
+
+    def loss(self) -> LeaseLost:
+        return LeaseLost(str(self.failure or "the lease could not be renewed in time"))
+
+
+R = TypeVar("R", bound=LeaseRecipe)
+
+
+class Holder(Host[R]):
+    @property
+    def held(self) -> bool:
+        """Whether this process still holds it. Once false, it stays false.
+
+        It turns false before the lease can expire, even if this process was paused or its renewals hang. If someone
+        else ends a lease, that is noticed at the next renewal; `Client.lock` has the limits for a lock.
+        """
+        return self._recipe.is_held
+
+    @property
+    def _is_lost(self) -> bool:
+        return not self.held and not self._recipe.is_inherited
+
+    def _raise_failure(self) -> None:
+        # It was acquired, but lost before the block could begin.
+        if self._recipe.is_ready and self._recipe.failure:
+            raise self._recipe.loss()
+        super()._raise_failure()
+
+
+class BlockingHolder(Holder[R], ThreadHost[R]):
+    def __init__(self, recipe: R) -> None:
+        super().__init__(recipe)
+        self.lost = threading.Event()
+        """Set at a loss. If renewals fail, that is a fifth of the ttl before the lease can expire."""
+
+    def __enter__(self: "B") -> "B":
+        self._start()
+        return self
+
+    @guarded_exit
+    def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
+        try:
+            is_lost = self._is_lost
+        finally:
+            self._stop()
+        if is_lost:
+            self.lost.set()
+            # Ctrl-C and `sys.exit` must still end the program.
+            if isinstance(error, Exception | None):
+                raise self._recipe.loss()
+
+    def _notify(self) -> None:
+        if self._recipe.is_ready and self._recipe.failure:
+            self.lost.set()
+        super()._notify()
+
+
+class AsyncHolder(Holder[R], TaskHost[R]):
+    def __init__(self, recipe: R) -> None:
+        super().__init__(recipe)
+        self.lost = asyncio.Event()
+        """Set at a loss, which also cancels the block."""
+        self._block: asyncio.Task[object] | None = None
+        self._has_cancelled_block = False
+        # A task may take a lock while it cleans up after a cancellation.
+        self._earlier_cancellations = 0
+
+    async def __aenter__(self: "A") -> "A":
+        await self._start()
+        self._block = asyncio.current_task()
+        if sys.version_info >= (3, 11) and self._block:
+            self._earlier_cancellations = self._block.cancelling()
+        return self
+
+    async def __aexit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
+        is_lost = self._is_lost
+        self._recipe.is_released = True
+        is_own_cancellation = self._withdraw_cancellation() and isinstance(error, asyncio.CancelledError)
+        await self._stop()
+        if is_lost:
+            self.lost.set()
+            if is_own_cancellation or isinstance(error, Exception | None):
+                raise self._recipe.loss()
+
+    def _withdraw_cancellation(self) -> bool:
+        """Returns whether the block was cancelled by the loss alone. Python 3.10 cannot tell if it was by more."""
+        block = self._block
+        self._block = None
+        if sys.version_info >= (3, 11) and block and self._has_cancelled_block:
+            return block.uncancel() <= self._earlier_cancellations
+        return self._has_cancelled_block
+
+    def _notify(self) -> None:
+        if self._recipe.is_ready and self._recipe.failure and not self.lost.is_set():
+            self.lost.set()
+            if self._worker.cancelled() and self._recipe.keeper:
+                # The block was probably cancelled too, and may clean up for as long as the lease protects it.
+                asyncio.get_running_loop().call_later(self._recipe.keeper.time_left, self._cancel_block)
+            else:
+                self._cancel_block()
+        super()._notify()
+
+    def _cancel_block(self) -> None:
+        if self._block:
+            self._has_cancelled_block = self._block.cancel()
+
+
+B = TypeVar("B", bound="BlockingHolder[Any]")
+A = TypeVar("A", bound="AsyncHolder[Any]")
+
+
+class _LeaseView(Host[LeaseRecipe]):
+    @property
+    def id(self) -> int:
+        """Pass it as `lease=` to attach a key."""
+        if self._recipe.keeper is None:
+            raise RuntimeError("a lease has no id until its `with` block is entered")
+        return self._recipe.keeper.id
+
+
+class Lease(_LeaseView, BlockingHolder[LeaseRecipe]):
+    """See `Client.lease`."""
+
+
+class AsyncLease(_LeaseView, AsyncHolder[LeaseRecipe]):
+    """See `AsyncClient.lease`."""

@@ -1,0 +1,127 @@
+"""`lock`: a key that is attached to a lease. The key alone decides who holds it; the queue only who tries next."""
+
+import asyncio
+import math
+import os
+import socket
+from collections.abc import Coroutine
+from typing import Any
+
+from ._arguments import Data, Duration, key_bytes, key_text, seconds, to_bytes
+from ._errors import Error, LeaseLost, LeaseNotFound, LockHeld, LockLost, Unavailable, is_temporary
+from ._keeper import LeaseKeeper
+from ._lease import AsyncHolder, BlockingHolder, LeaseRecipe
+from ._lock_queue import LockQueue
+from ._log import WarnOnce
+from ._monitor import confirm_until_change, wait_for_change
+from ._recipe import Host
+from ._retry import Backoff
+from ._router import Router
+from ._runtime import now, race
+from ._types import Entry
+
+
+class LockRecipe(LeaseRecipe):
+    def __init__(self, router: Router, name: Data, ttl: Duration, wait: Duration | None, value: Data | None) -> None:
+        super().__init__(router, ttl)
+        self.fence: int | None = None
+        self._key = key_bytes(name)
+        self._wait = math.inf if wait is None else seconds(wait, "wait")
+        self._identity = os.fsencode(f"{socket.gethostname()} {os.getpid()}")
+        self._value = self._identity if value is None else to_bytes(value, "the value")
+        self._deadline = math.inf
+        self._warning = WarnOnce(f"still waiting for the lock {key_text(self._key)!r} after an error")
+
+    async def run(self) -> None:
+        self._deadline = now() + self._wait
+        backoff = Backoff()
+        while True:
+            try:
+                keeper = await self.grant()
+                await race(keeper.keep_alive(), self._hold(keeper))
+            except (LeaseLost, LeaseNotFound):
+                if self.is_ready:
+                    raise
+                if self._is_late:
+                    raise Unavailable("lost contact with the cluster while waiting for the lock") from None
+            except Error as error:
+                if self.is_ready or not self._tolerates(error):
+                    raise
+            # The old lease may have a ticket, or even the lock.
+            if self.keeper:
+                await self.keeper.revoke()
+                self.keeper = None
+            await asyncio.sleep(backoff.next())
+
+    def loss(self) -> LeaseLost:
+        return LockLost(f"the lock {key_text(self._key)!r} was lost: {super().loss()}")
+
+    async def _hold(self, keeper: LeaseKeeper) -> None:
+        entry = await self._acquire(keeper.id)
+        if not keeper.is_fresh:
+            raise LeaseLost("the lease could not be renewed in time")
+        self.fence = entry.version
+        self.mark_ready()
+        # The poll is prompt, and the reads set a limit if it goes to a frozen node.
+        await race(wait_for_change(self.router, entry), confirm_until_change(self.router, entry, self.ttl))
+        raise LeaseLost("its key was changed or deleted")
+
+    async def _acquire(self, lease: int) -> Entry:
+        queue = LockQueue(self.router, self._key, lease, self._identity)
+        backoff = Backoff()
+        while True:
+            try:
+                # At the deadline there is a last try, which tells a held lock from an outage.
+                await self._until_deadline(queue.wait_for_turn())
+                holder = await queue.take_lock(self._value)
+                if holder is None:
+                    continue
+                if holder.lease == lease:
+                    return holder
+                if self._is_late:
+                    raise LockHeld(f"someone else holds the lock {holder.key!r}")
+                # Others may have arrived at the same time.
+                if not await queue.join():
+                    await self._until_deadline(wait_for_change(self.router, holder))
+            except Error as error:
+                if not self._tolerates(error):
+                    raise
+                await self._until_deadline(asyncio.sleep(backoff.next()))
+
+    @property
+    def _is_late(self) -> bool:
+        return now() >= self._deadline
+
+    async def _until_deadline(self, work: Coroutine[Any, Any, object]) -> None:
+        if self._is_late:
+            work.close()
+        elif self._deadline == math.inf:
+            await work
+        else:
+            await race(work, asyncio.sleep(self._deadline - now()))
+
+    def _tolerates(self, error: Error) -> bool:
+        """Whether to keep waiting after this error."""
+        if not is_temporary(error) or self._is_late or not self.router.contact.is_made:
+            return False
+        # An outage needs no action from this client, but a full disk or a broken proxy may go unnoticed.
+        if not isinstance(error, Unavailable):
+            self._warning.warn(error)
+        return True
+
+
+class _LockView(Host[LockRecipe]):
+    @property
+    def fence(self) -> int:
+        """The fencing token, which grows from each holder to the next. It is the version of the lock's key."""
+        if self._recipe.fence is None:
+            raise RuntimeError("a lock has no fence until its `with` block is entered")
+        return self._recipe.fence
+
+
+class Lock(_LockView, BlockingHolder[LockRecipe]):
+    """See `Client.lock`."""
+
+
+class AsyncLock(_LockView, AsyncHolder[LockRecipe]):
+    """See `AsyncClient.lock`."""

@@ -1,0 +1,129 @@
+"""Requests and responses, and the errors that responses stand for."""
+
+import json
+import re
+from dataclasses import dataclass, field
+
+from . import _errors
+from ._arguments import Json
+
+# A node resets the connection beyond this, which would hide its error response.
+MAX_REQUEST_BYTES = 32 << 20
+
+_ERROR_TYPES: dict[str, type[_errors.Error]] = {
+    "key_not_found": _errors.KeyNotFound,
+    "lease_not_found": _errors.LeaseNotFound,
+    "precondition_failed": _errors.ConditionFailed,
+    "gone": _errors.Gone,
+}
+
+# A node words its advice for those who write requests themselves.
+_ADVICE = {r"write @[0-9]+$": "pass a datetime", r"add initial=true$": "use a mirror"}
+
+
+@dataclass
+class Request:
+    """What to send, and what a retry must know about it.
+
+    Attributes:
+        idempotency_key: The caller's own. Without one, the client chooses one for each write of keys.
+        poll_time: How long the node is asked to hold the request.
+        reads_past: Whether another node may still have what one has discarded.
+        is_stream: Whether the body of a successful response has no end.
+    """
+
+    method: str
+    target: str
+    body: bytes = b""
+    headers: dict[str, str] = field(default_factory=dict)
+    is_write: bool = False
+    idempotency_key: str | None = None
+    poll_time: float = 0
+    reads_past: bool = False
+    is_stream: bool = False
+
+    def __post_init__(self) -> None:
+        if len(self.body) > MAX_REQUEST_BYTES:
+            raise _errors.Error(f"the request is larger than {MAX_REQUEST_BYTES >> 20} MiB", code="too_large")
+        key = self.idempotency_key
+        if key is not None and not (isinstance(key, str) and re.fullmatch(r"[!-~]([ -~]*[!-~])?", key)):
+            raise ValueError("idempotency_key must be a str of printable ASCII, such as str(uuid.uuid4())")
+
+    @property
+    def writes_keys(self) -> bool:
+        """Such a write must not be applied twice. Requests about leases can be repeated without harm."""
+        return self.is_write and self.target.startswith("/kv/")
+
+
+class Response:
+    """A complete response.
+
+    Attributes:
+        fields: Its JSON; empty unless a node sent it.
+    """
+
+    def __init__(self, status: int, headers: dict[str, str], body: bytes = b"") -> None:
+        self.status = status
+        self.headers = headers
+        self._body = body
+        fields = decode(body)
+        self.fields = fields if isinstance(fields.get("success"), bool) else {}
+
+    @property
+    def code(self) -> str | None:
+        return self.fields.get("code")
+
+    @property
+    def invites_retry(self) -> bool:
+        return self.status in (429, 502, 503, 504) or "retry-after" in self.headers
+
+    @property
+    def leaves_outcome_open(self) -> bool:
+        """Whether a write may have been applied despite this error. A proxy can give up before the node does."""
+        return self.fields.get("outcome") == "unknown" if self.fields else not 300 <= self.status < 500
+
+    @property
+    def is_verdict(self) -> bool:
+        """Whether this error comes from the log, so that it also holds for earlier attempts at the same write.
+
+        Any other does not: a proxy, or a node with lower limits, can reject what another node has applied.
+        """
+        verdicts = ("precondition_failed", "lease_not_found", "key_not_found", "conflict")
+        return self.fields.get("replayed") is True or self.code in verdicts
+
+    def to_error(self, source: object) -> _errors.Error:
+        message = self._explain(source)
+        if self.invites_retry and self.code != "disk_full":
+            return _errors.Unavailable(message)
+        if self.status in (401, 403):
+            return _errors.AccessDenied(message, code=self.code)
+        error = _ERROR_TYPES.get(self.code or "", _errors.Error)(message, code=self.code)
+        if isinstance(error, _errors.ConditionFailed):
+            error.current_version = self.fields.get("version")
+            error.current_lease = self.fields.get("lease")
+        return error
+
+    def _explain(self, source: object) -> str:
+        if message := self.fields.get("error"):
+            for pattern, advice in _ADVICE.items():
+                message = re.sub(pattern, advice, message)
+            return str(message)
+        if self.status == 413:
+            return f"the request is too large for a proxy at {source}: raise its limit, or send less"
+        if self._body.startswith(b"this port speaks HTTPS"):
+            return f"{source} expects TLS: write https://"
+        # A foreign body is not quoted, because it may repeat the request's token.
+        return f"{source} sent a response with status {self.status} that is not VikDB's"
+
+
+def encode(fields: Json) -> bytes:
+    return json.dumps(fields).encode()
+
+
+def decode(text: bytes) -> Json:
+    """Empty unless the text is a JSON object."""
+    try:
+        fields = json.loads(text)
+    except (ValueError, RecursionError):
+        return {}
+    return fields if isinstance(fields, dict) else {}

@@ -1,0 +1,100 @@
+"""Notices when one key changes."""
+
+import asyncio
+import contextlib
+from typing import NoReturn
+
+from ._arguments import key_path, target
+from ._errors import Error, KeyNotFound, LeaseLost, is_temporary
+from ._keeper import GIVE_UP
+from ._messages import Request
+from ._operations import Operations
+from ._retry import Backoff
+from ._router import Router
+from ._runtime import now, race
+from ._types import Entry, parse_entry
+
+POLL_SECONDS = 5
+# A proxy that reloads may reject a request or two.
+MAX_REJECTIONS = 4
+
+# Fractions of a lock's time to live. A read that is repeated once still ends within a fifth of it.
+READ_INTERVAL = 1 / 10
+READ_SILENCE = 1 / 20
+
+
+async def wait_for_change(router: Router, entry: Entry) -> Entry | None:
+    """Returns the key's new state, or None if it was deleted. It waits out outages, but raises a lasting denial.
+
+    A frozen node looks the same as a key that does not change. So two polls run at once, each among its own half of
+    the endpoints.
+    """
+    endpoints = router.route.endpoints_in_turn
+    halves = [half for half in (endpoints[::2], endpoints[1::2]) if half]
+    timeout = POLL_SECONDS + router.max_silence
+    return await race(*(_poll(router.branch(endpoints=half, timeout=timeout), entry) for half in halves))
+
+
+async def _poll(router: Router, entry: Entry) -> Entry | None:
+    path = target(key_path(entry.raw_key), consistency="linearizable", wait=POLL_SECONDS)
+    request = Request("GET", path, headers={"If-None-Match": f'"{entry.version}"'}, poll_time=POLL_SECONDS)
+    backoff = Backoff()
+    rejections = 0
+    while True:
+        try:
+            response = await router.send(request)
+        except KeyNotFound:
+            return None
+        except Error as error:
+            # An invalid token is left to the renewals, which wait for its file to change for as long as they can.
+            if not is_temporary(error) and error.code != "unauthorized":
+                rejections += 1
+            if rejections == MAX_REJECTIONS:
+                raise
+        else:
+            rejections = 0
+            if response.status == 304:
+                continue
+            # A proxy may drop the condition, so a 200 alone proves nothing.
+            if response.fields["version"] != entry.version:
+                return parse_entry(response.fields, entry.key)
+        await asyncio.sleep(backoff.next())
+
+
+async def confirm_until_change(router: Router, entry: Entry, ttl: float) -> Entry | None:
+    """Like `wait_for_change`, but it reads the key again and again, so it never takes silence for an unchanged key.
+
+    Raises LeaseLost if no read succeeds for as long as a lease may go without a renewal.
+    """
+    # A read that is merely slow moves on too, which must not send the client's other calls to a frozen node.
+    reader = router.branch(endpoints=router.route.endpoints_in_turn)
+    confirmed_at = now()
+
+    async def confirm() -> Entry | None:
+        nonlocal confirmed_at
+        while True:
+            await asyncio.sleep(READ_INTERVAL * ttl)
+            sent = now()
+            with contextlib.suppress(Error):
+                current = await _read_from_any(reader, entry.key, READ_SILENCE * ttl)
+                if current is None or current.version != entry.version:
+                    return current
+                confirmed_at = sent
+
+    async def give_up() -> NoReturn:
+        while (rest := confirmed_at + GIVE_UP * ttl - now()) > 0:
+            await asyncio.sleep(rest)
+        raise LeaseLost("its key could not be read in time")
+
+    return await race(confirm(), give_up())
+
+
+async def _read_from_any(router: Router, key: str, silence: float) -> Entry | None:
+    """Adds another read after each silence. The earlier ones continue, because their nodes may only be slow."""
+
+    async def read_elsewhere() -> Entry | None:
+        await asyncio.sleep(silence)
+        router.route.move_past(router.route.position)
+        return await _read_from_any(router, key, silence)
+
+    return await race(Operations(router).get(key), read_elsewhere())

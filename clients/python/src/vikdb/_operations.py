@@ -1,0 +1,299 @@
+"""The operations of both clients. `AsyncClient` inherits them, and `Client` runs them on the caller's thread."""
+
+import contextlib
+from collections.abc import AsyncGenerator, Iterable
+
+from . import _arguments as arguments
+from . import txn
+from ._arguments import Data, Duration, Json, Point
+from ._errors import Error, Gone, KeyNotFound, LeaseNotFound, Unavailable
+from ._messages import Request, encode
+from ._router import Router
+from ._types import Change, Entry, Revision, parse_entry, parse_key, parse_revision
+from ._watch import WatchReader, parse_position
+
+
+class Operations:
+    def __init__(self, router: Router) -> None:
+        self._router = router
+
+    async def get(self, key: Data, *, at: Point | None = None, stale: bool = False) -> Entry | None:
+        """Reads a key. Returns None if it does not exist.
+
+        Args:
+            at: A version, or a datetime with a time zone, at which to read it. A time stands for the start of its
+                second, so it does not see the writes made during that second.
+            stale: Read one node's state, which needs no majority but may be out of date.
+        """
+        name = arguments.key_bytes(key)
+        path = arguments.target(arguments.key_path(name), at=arguments.point(at, "at"), consistency=_consistency(stale))
+        try:
+            fields = await self._send(Request("GET", path, reads_past=at is not None))
+        except KeyNotFound:
+            return None
+        return parse_entry(fields, arguments.key_text(name))
+
+    async def put(
+        self,
+        key: Data,
+        value: Data,
+        *,
+        ttl: Duration | None = None,
+        lease: int | None = None,
+        keep_ttl: bool = False,
+        if_version: int | None = None,
+        if_exists: bool | None = None,
+        idempotency_key: str | None = None,
+    ) -> int:
+        """Stores a value, and returns the key's new version.
+
+        Args:
+            ttl: Delete the key after this time.
+            lease: Delete the key when the lease with this id ends.
+            keep_ttl: Keep the key's current expiry, which a put otherwise clears.
+            if_version: Raise ConditionFailed unless the key has this version. A missing key has version 0.
+            if_exists: Raise ConditionFailed unless the key exists (True) or is missing (False).
+            idempotency_key: Apply the write once, even if another call or process repeats it with this key.
+        """
+        path = arguments.key_path(arguments.key_bytes(key))
+        fields = {"value": arguments.to_base64(arguments.to_bytes(value, "the value"))}
+        body = encode(fields | arguments.expiry(ttl, lease, keep_ttl))
+        headers = arguments.precondition(if_version, if_exists)
+        request = Request("PUT", path, body, headers, is_write=True, idempotency_key=idempotency_key)
+        return int((await self._send(request))["version"])
+
+    async def delete(
+        self,
+        key: Data,
+        *,
+        if_version: int | None = None,
+        if_exists: bool | None = None,
+        idempotency_key: str | None = None,
+    ) -> int:
+        """Deletes a key, even a missing one, and returns the deletion's version. The options are those of `put`."""
+        path = arguments.key_path(arguments.key_bytes(key))
+        headers = arguments.precondition(if_version, if_exists)
+        request = Request("DELETE", path, headers=headers, is_write=True, idempotency_key=idempotency_key)
+        return int((await self._send(request))["version"])
+
+    async def delete_prefix(self, prefix: Data) -> int:
+        """Deletes the keys with a prefix, in atomic steps of 1,000, and returns their number."""
+        path: str | None = arguments.target("/kv/range", prefix=arguments.deletable_prefix(prefix))
+        count = 0
+        while path:
+            try:
+                step = await self._send(Request("DELETE", path, is_write=True))
+            except Error as error:
+                if count:
+                    error.outcome = "unknown"
+                raise
+            count += step["deleted"]
+            path = step.get("next_path")
+        return count
+
+    async def increment(
+        self, key: Data, by: int = 1, *, ttl: Duration | None = None, idempotency_key: str | None = None
+    ) -> int:
+        """Adds to a decimal counter, and returns the sum. A missing key counts as 0, and only then `ttl` applies."""
+        result = await self.transaction(then=[txn.increment(key, by, ttl=ttl)], idempotency_key=idempotency_key)
+        number = result.results[0].number
+        assert number is not None
+        return number
+
+    async def touch(self, key: Data, ttl: Duration, *, version: int | None) -> None:
+        """Gives a key a new time to live. Its value and version stay, and watchers see nothing.
+
+        Raises KeyNotFound if the key is missing, and ConditionFailed if it has another version. With `version=None`
+        you may extend someone else's claim.
+        """
+        await self.transaction(then=[txn.touch(key, ttl, version=version)])
+
+    async def transaction(
+        self,
+        *,
+        when: Iterable[txn.Condition] = (),
+        then: Iterable[txn.Operation] = (),
+        otherwise: Iterable[txn.Operation] = (),
+        idempotency_key: str | None = None,
+    ) -> txn.Result:
+        """Atomically runs `then` if all conditions hold, and `otherwise` if not. `vikdb.txn` creates the parts.
+
+        A condition that does not hold is not an error: check the result's `succeeded`.
+        """
+        body = {
+            "if": _fields_of(when, txn.Condition, "when"),
+            "then": _fields_of(then, txn.Operation, "then"),
+            "else": _fields_of(otherwise, txn.Operation, "otherwise"),
+        }
+        is_write = _writes(body["then"] + body["else"])
+        if idempotency_key is not None and not is_write:
+            raise ValueError("leave out idempotency_key: this transaction writes nothing")
+        request = Request("POST", "/kv/txn", encode(body), is_write=is_write, idempotency_key=idempotency_key)
+        fields = await self._send(request)
+        branch = body["then" if fields["succeeded"] else "else"]
+        has_written = _writes(branch)
+        pairs = zip(branch, fields["results"], strict=False)
+        results = tuple(_parse_result(operation, result, has_written) for operation, result in pairs)
+        return txn.Result(fields["succeeded"], fields["version" if "version" in fields else "index"], results)
+
+    def scan(
+        self,
+        prefix: Data | None = None,
+        *,
+        start: Data | None = None,
+        end: Data | None = None,
+        limit: int | None = None,
+        reverse: bool = False,
+        keys_only: bool = False,
+        snapshot: bool = False,
+        at: Point | None = None,
+        stale: bool = False,
+    ) -> AsyncGenerator[Entry, None]:
+        """Yields entries in the byte order of their keys, and fetches them a page at a time.
+
+        Args:
+            prefix: Only the keys with this prefix. Alternatively, those from `start` up to, but not including, `end`.
+            limit: The most entries to yield.
+            keys_only: Leave the values empty.
+            snapshot: Make all pages show the same state. Raises Gone if the node has dropped it meanwhile.
+            at: As in `get`, and so is `stale`.
+        """
+        if prefix is not None and (start is not None or end is not None):
+            raise ValueError("pass either prefix, or start and end")
+        bounds = {"prefix": prefix, "start": start, "end": end}
+        path = arguments.target(
+            "/kv/range",
+            # Every node accepts pages of this size or less, unless its operator has lowered the limit.
+            limit=None if limit is None else min(arguments.integer(limit, "limit", minimum=1), 1000),
+            order="desc" if reverse else None,
+            keys_only=bool(keys_only),
+            snapshot=bool(snapshot),
+            at=arguments.point(at, "at"),
+            consistency=_consistency(stale),
+            **{name: arguments.to_bytes(bound, name) for name, bound in bounds.items() if bound is not None},
+        )
+        return self._scan(path, limit, reads_past=at is not None)
+
+    def history(
+        self,
+        key: Data | None = None,
+        *,
+        prefix: Data | None = None,
+        since: Point | None = None,
+        at: Point | None = None,
+    ) -> AsyncGenerator[Revision, None]:
+        """Yields the changes to a key, or to the keys with a prefix: by key, and newest first.
+
+        Args:
+            since: Only the changes after this version or time. Raises Gone if no node's history reaches that far.
+                As in `get`, a time stands for the start of its second.
+            at: Only the changes up to this version or time.
+        """
+        keys = arguments.key_or_prefix(key, prefix)
+        path = arguments.target("/history", since=arguments.point(since, "since"), at=arguments.point(at, "at"), **keys)
+        return self._history(path, wants_longest=since is None)
+
+    def watch(
+        self, key: Data | None = None, *, prefix: Data | None = None, after: int | str | None = None
+    ) -> AsyncGenerator[Change, None]:
+        """Yields every change to a key, or to the keys with a prefix, once and in order. It waits out any outage.
+
+        Raises Gone if the cluster no longer has the next change, or was restored. `mirror` recovers from both.
+
+        Args:
+            after: The version of a recent write, or the `position` of a change. By default the watch begins when you
+                ask for its first change.
+        """
+        keys = arguments.key_or_prefix(key, prefix)
+        return self._watch(WatchReader(self._router, keys, parse_position(after), wants_state=False))
+
+    async def grant_lease(self, ttl: Duration) -> int:
+        """Creates a lease that you renew yourself, and returns its id. `lease` renews one for you."""
+        body = encode({"ttl": arguments.ttl_seconds(ttl)})
+        return int((await self._send(Request("POST", "/lease", body, is_write=True)))["id"])
+
+    async def renew_lease(self, lease: int) -> None:
+        """Restarts a lease's time to live. Raises LeaseNotFound if it has already ended."""
+        body = encode({"ids": [arguments.integer(lease, "lease", minimum=1)]})
+        if (await self._send(Request("POST", "/lease/renew", body, is_write=True)))["gone"]:
+            raise LeaseNotFound(f"lease {lease} has expired or was revoked")
+
+    async def revoke_lease(self, lease: int) -> None:
+        """Ends a lease and deletes its keys. Revoking a lease that has already ended succeeds."""
+        with contextlib.suppress(LeaseNotFound):
+            await self._send(Request("DELETE", _lease_path(lease), is_write=True))
+
+    async def lease_keys(self, lease: int) -> list[str]:
+        """Returns the keys that are attached to a lease. Raises LeaseNotFound if it has ended."""
+        return [parse_key(key) for key in (await self._send(Request("GET", _lease_path(lease))))["keys"]]
+
+    async def _send(self, request: Request) -> Json:
+        return (await self._router.send(request)).fields
+
+    async def _scan(self, path: str, limit: int | None, reads_past: bool) -> AsyncGenerator[Entry, None]:
+        count = 0
+        while path:
+            page = await self._send(Request("GET", path, reads_past=reads_past))
+            for item in page["items"]:
+                yield parse_entry(item)
+                count += 1
+                if count == limit:
+                    return
+            path = page.get("next_path", "")
+
+    async def _history(self, path: str, wants_longest: bool) -> AsyncGenerator[Revision, None]:
+        page = await self._send(Request("GET", path, reads_past=True))
+        if wants_longest:
+            page = await self._longest_history(path, page)
+        while True:
+            for item in page["items"]:
+                yield parse_revision(item)
+            if "next_path" not in page:
+                return
+            page = await self._send(Request("GET", page["next_path"], reads_past=True))
+
+    async def _watch(self, reader: WatchReader) -> AsyncGenerator[Change, None]:
+        with contextlib.closing(reader):
+            while True:
+                line = await reader.next_line()
+                if line["type"] == "change":
+                    for change in reader.changes_of(line):
+                        yield change
+
+    async def _longest_history(self, path: str, page: Json) -> Json:
+        """The first page from the node whose history goes back furthest. The others reject a request for as much."""
+        # A frozen node must not hold up for long a page that another has already sent.
+        router = self._router.branch(max_silence=1)
+        with contextlib.suppress(Gone, Unavailable):
+            for _ in router.route.endpoints[1:]:
+                if page["oldest"] > 0:
+                    request = Request("GET", f"{path}&oldest={page['oldest'] - 1}", reads_past=True)
+                    page = (await router.send(request)).fields
+        return page
+
+
+def _consistency(stale: bool) -> str:
+    # Always stated, because a node's default may be either.
+    return "stale" if stale else "linearizable"
+
+
+def _lease_path(lease: int) -> str:
+    return f"/lease/{arguments.integer(lease, 'lease', minimum=1)}"
+
+
+def _fields_of(parts: Iterable[txn.Condition | txn.Operation], kind: type, name: str) -> list[Json]:
+    if isinstance(parts, Iterable):
+        parts = list(parts)
+        if all(isinstance(part, kind) for part in parts):
+            return [part.fields for part in parts]
+    raise TypeError(f"{name} must be a list of {kind.__name__.lower()}s from vikdb.txn")
+
+
+def _writes(operations: list[Json]) -> bool:
+    return any(operation["op"] != "get" for operation in operations)
+
+
+def _parse_result(operation: Json, fields: Json, has_written: bool) -> txn.OperationResult:
+    entry = parse_entry(fields, parse_key(operation["key"])) if fields.get("value") is not None else None
+    number = fields.get("number", fields.get("deleted"))
+    return txn.OperationResult(number, fields.get("omitted", False), entry, has_written)

@@ -1,0 +1,98 @@
+"""`register`: a key that is present while its process is, and comes back after an outage."""
+
+import asyncio
+
+from ._arguments import Data, Duration, key_bytes, key_text, to_bytes
+from ._errors import ConditionFailed, Error, LeaseNotFound
+from ._lease import LeaseRecipe
+from ._log import WarnOnce
+from ._monitor import wait_for_change
+from ._recipe import TaskHost, ThreadHost, guarded_exit
+from ._retry import Backoff
+from ._router import Router
+from ._runtime import race
+from ._types import Entry
+
+
+class RegistrationRecipe(LeaseRecipe):
+    def __init__(self, router: Router, key: Data, value: Data, ttl: Duration) -> None:
+        super().__init__(router, ttl)
+        self._key = key_text(key_bytes(key))
+        self._value = to_bytes(value, "the value")
+        self._leases: set[int] = set()
+        self._warning = WarnOnce(f"{self._key!r} may be missing until it can be stored again")
+
+    async def run(self) -> None:
+        # A token that may only write could store the key once, but neither notice its loss nor store it again.
+        await self.db.get(self._key)
+        backoff = Backoff()
+        while True:
+            try:
+                # An earlier lease is left to expire. If it is still valid, the key moves to this one without a gap.
+                keeper = await self.grant()
+                await race(keeper.keep_alive(), self._keep_stored(keeper.id))
+            except Error as error:
+                if not self.is_ready:
+                    raise
+                self._warning.warn(error)
+            await asyncio.sleep(backoff.next())
+
+    async def _keep_stored(self, lease: int) -> None:
+        """Once the block has begun, only the end of the lease is a reason to get another."""
+        self._leases.add(lease)
+        backoff = Backoff()
+        while True:
+            try:
+                version = await self._store(lease)
+                self.mark_ready()
+                entry: Entry | None = Entry(self._key, self._value, version)
+                while entry:
+                    entry = await wait_for_change(self.router, entry)
+                backoff = Backoff()
+            except Error as error:
+                if not self.is_ready or isinstance(error, LeaseNotFound):
+                    raise
+                self._warning.warn(error)
+                await asyncio.sleep(backoff.next())
+
+    async def _store(self, lease: int) -> int:
+        """Returns the version that the key has afterwards.
+
+        Only the first put replaces someone else's value, or two processes would overwrite each other for ever.
+        """
+        if_version = 0 if self.is_ready else None
+        while True:
+            try:
+                version = await self.db.put(self._key, self._value, lease=lease, if_version=if_version)
+            except ConditionFailed as error:
+                if_version = error.current_version or 0
+                is_on_earlier_lease = error.current_lease != lease and error.current_lease in self._leases
+                if not is_on_earlier_lease:
+                    return if_version
+            else:
+                self._warning.reset()
+                return version
+
+
+class Registration(ThreadHost[RegistrationRecipe]):
+    """See `Client.register`."""
+
+    def __enter__(self) -> None:
+        self._start()
+
+    @guarded_exit
+    def __exit__(self, *exception: object) -> None:
+        self._stop()
+
+
+class AsyncRegistration(TaskHost[RegistrationRecipe]):
+    """See `AsyncClient.register`."""
+
+    async def __aenter__(self) -> None:
+        await self._start()
+
+    async def __aexit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
+        await self._stop()
+        # Someone has cancelled its task, so the key may have expired during the block.
+        if error is None:
+            self._raise_failure()

@@ -1,0 +1,202 @@
+"""Decides where each attempt at a request goes, how long it may take, and when to give up. It has no I/O or clock."""
+
+import random
+import secrets
+from dataclasses import dataclass
+
+from ._arguments import with_parameter
+from ._errors import Error, Unavailable
+from ._messages import Request, Response
+from ._settings import Endpoint
+
+MAX_SILENCE = 3.0
+# However short the timeout, a node is not given up for another sooner than this.
+MIN_SILENCE = 0.5
+# A node that was silent this long before a cancellation is not tried first next time. Otherwise a caller with a short
+# timeout of its own would never get past a frozen node.
+SUSPICIOUS_SILENCE = 0.1
+FORWARDING_TIME = 60.0
+
+
+class Backoff:
+    """Pauses that double up to a second. They have jitter, so that clients do not all return at once."""
+
+    def __init__(self) -> None:
+        self._pause = 0.025
+
+    def next(self) -> float:
+        self._pause = min(2 * self._pause, 1.0)
+        return self._pause * random.uniform(0.75, 1)
+
+
+@dataclass
+class Route:
+    """What a client has learned about where to send requests.
+
+    Attributes:
+        position: The endpoint to try first.
+        forward_until: Until then followers are asked to forward writes, because their redirects were of no use.
+    """
+
+    endpoints: list[Endpoint]
+    position: int = 0
+    forward_until: float = 0
+
+    @property
+    def endpoints_in_turn(self) -> list[Endpoint]:
+        return self.endpoints[self.position :] + self.endpoints[: self.position]
+
+    def move_past(self, position: int) -> None:
+        self.position = (position + 1) % len(self.endpoints)
+
+
+@dataclass
+class Attempt:
+    """One exchange with one node, which may be silent for `silence` seconds at a time."""
+
+    endpoint: Endpoint
+    target: str
+    headers: dict[str, str]
+    silence: float
+
+
+class Call:
+    """The attempts at one request. Endpoints are tried in turn, with a pause after each round.
+
+    Report the end of each attempt to `accept`, `fail` or `abandon`, then wait for `pause`. The first two raise the
+    request's error when there is no point in another attempt, and `begin` does when there is no time for one.
+    """
+
+    def __init__(self, request: Request, route: Route, now: float, timeout: float, max_silence: float) -> None:
+        self.deadline = now + timeout
+        self._request = request
+        self._route = route
+        self._position = route.position
+        self._silence = min(max_silence, max(timeout / 4, MIN_SILENCE))
+        self._idempotency_key = request.idempotency_key or (secrets.token_hex(16) if request.writes_keys else None)
+        self._began = now
+        self._backoff = Backoff()
+        self._failures = 0
+        self._owes_pause = False
+        # The positions that have redirected or failed, and those among them that asking again would not change.
+        self._tried: set[int] = set()
+        self._hopeless: set[int] = set()
+        self._is_forwarded = False
+        self._may_be_applied = False
+        self._reason = "timed out before the request was sent"
+        # A node's own explanation is more useful than the news that another node is down.
+        self._rejection: Error | None = None
+
+    def begin(self, now: float) -> Attempt:
+        if now >= self.deadline:
+            raise self._final_error()
+        self._began = now
+        target = self._request.target
+        headers = dict(self._request.headers)
+        silence = self._silence + self._request.poll_time
+        if self._request.writes_keys:
+            # A single endpoint may be a load balancer.
+            self._is_forwarded = len(self._route.endpoints) == 1 or now < self._route.forward_until
+            target = with_parameter(target, "forward=true" if self._is_forwarded else "forward=false")
+            if self._idempotency_key:
+                headers["Idempotency-Key"] = self._idempotency_key
+        return Attempt(self._endpoint, target, headers, silence if self._can_repeat else self.deadline - now)
+
+    def accept(self, response: Response, now: float) -> bool:
+        """Returns whether the request has succeeded."""
+        if response.status == 304 or response.status == 200 and (response.fields or self._request.is_stream):
+            return True
+        if response.status == 307 or response.code == "leader_unreachable" and self._could_forward:
+            self._redirect(Endpoint.of_redirect(response.headers.get("location", "")), now)
+            return False
+        error = response.to_error(self._endpoint)
+        is_open = self._request.is_write and response.leaves_outcome_open
+        if response.code == "gone" and self._request.reads_past:
+            self._rejection = error
+            self._move_on(is_hopeless=True)
+        elif response.invites_retry and (self._can_repeat or not is_open):
+            self._may_be_applied |= is_open
+            if response.code == "too_many_idempotency_keys" and not self._may_be_applied:
+                self._idempotency_key = self._request.idempotency_key
+            if not self._hopeless:
+                self._rejection = error
+            self._move_on()
+        else:
+            if response.status >= 500:
+                self._route.move_past(self._position)
+            if is_open or self._may_be_applied and not response.is_verdict:
+                error.outcome = "unknown"
+            raise error
+        return False
+
+    def fail(self, reason: str, now: float, *, was_sent: bool, is_hopeless: bool = False) -> None:
+        """The attempt got no complete response."""
+        self._may_be_applied |= was_sent and self._request.is_write
+        # An attempt that the deadline cut short says less than the one before it.
+        if self._failures == 0 or now < self.deadline:
+            self._reason = f"{self._endpoint}: {reason}"
+        # The request itself may be slow, wherever it goes.
+        if now - self._began >= self._silence:
+            self._silence *= 2
+        self._move_on(is_hopeless)
+        if was_sent and not self._can_repeat:
+            raise self._final_error()
+
+    def abandon(self, now: float) -> None:
+        """The caller was cancelled or interrupted during the attempt."""
+        if now - self._began >= SUSPICIOUS_SILENCE + self._request.poll_time:
+            self._route.move_past(self._position)
+
+    def pause(self, now: float) -> float:
+        if not self._owes_pause:
+            return 0
+        self._owes_pause = False
+        return max(0, min(self._backoff.next(), self.deadline - now))
+
+    @property
+    def _endpoint(self) -> Endpoint:
+        return self._route.endpoints[self._position]
+
+    @property
+    def _can_repeat(self) -> bool:
+        return not self._request.writes_keys or self._idempotency_key is not None
+
+    @property
+    def _could_forward(self) -> bool:
+        return self._request.writes_keys and not self._is_forwarded
+
+    def _redirect(self, destination: Endpoint | None, now: float) -> None:
+        """Only endpoints are contacted, so neither token nor data goes anywhere that the caller did not name."""
+        self._tried.add(self._position)
+        endpoints = self._route.endpoints
+        if destination in endpoints and (position := endpoints.index(destination)) not in self._tried:
+            self._position = position
+            self._route.position = position
+        elif self._could_forward:
+            self._route.forward_until = now + FORWARDING_TIME
+        else:
+            self._reason = f"{self._endpoint} redirects to {destination}, which has failed or is not an endpoint"
+            self._move_on()
+
+    def _move_on(self, is_hopeless: bool = False) -> None:
+        count = len(self._route.endpoints)
+        self._tried.add(self._position)
+        if is_hopeless:
+            self._hopeless.add(self._position)
+        self._route.move_past(self._position)
+        self._position = (self._position + 1) % count
+        self._failures += 1
+        self._owes_pause = self._failures % count == 0
+        # A watch that gives up loses its place, so it waits for the nodes that are down. Other reads do not.
+        has_asked_all = self._request.reads_past and not self._request.is_stream and len(self._tried) == count
+        if len(self._hopeless) == count or self._hopeless and has_asked_all:
+            raise self._final_error()
+
+    def _final_error(self) -> Error:
+        others = [str(endpoint) for endpoint in self._route.endpoints if str(endpoint) not in self._reason]
+        error = self._rejection or Unavailable(
+            self._reason + (f" (other endpoints: {', '.join(others)})" if others else "")
+        )
+        if self._may_be_applied:
+            error.outcome = "unknown"
+        return error

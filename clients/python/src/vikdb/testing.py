@@ -1,0 +1,56 @@
+"""A pytest plugin whose fixtures start real nodes of the `vikdb` on PATH. Installing the package enables it."""
+
+import contextlib
+import os
+import signal
+import threading
+from collections.abc import Iterator
+
+import pytest
+
+from ._client import Client
+from ._cluster import Cluster, Node
+
+__all__ = ["Cluster", "Node", "vikdb_client", "vikdb_cluster"]
+
+
+@contextlib.contextmanager
+def _interrupt_at_sigterm() -> Iterator[None]:
+    """By default SIGTERM ends pytest without any teardown, which would leave the nodes running."""
+    if threading.current_thread() is not threading.main_thread() or signal.getsignal(signal.SIGTERM) != signal.SIG_DFL:
+        yield
+        return
+    process = os.getpid()
+
+    def interrupt(number: int, frame: object) -> None:
+        if os.getpid() == process:
+            raise KeyboardInterrupt
+        # A forked child must die as usual, and not tear down its parent's fixtures.
+        signal.signal(number, signal.SIG_DFL)
+        signal.raise_signal(number)
+
+    signal.signal(signal.SIGTERM, interrupt)
+    try:
+        yield
+    finally:
+        signal.signal(signal.SIGTERM, signal.SIG_DFL)
+
+
+@pytest.fixture
+def vikdb_cluster(monkeypatch: pytest.MonkeyPatch) -> Iterator[Cluster]:
+    """Three new nodes, which the test may kill or freeze.
+
+    The VIKDB_* variables point at them, so that neither `vikdb.Client()` nor a subprocess reaches a real cluster.
+    """
+    for name in [name for name in os.environ if name.startswith("VIKDB_")]:
+        monkeypatch.delenv(name)
+    with _interrupt_at_sigterm(), Cluster() as cluster:
+        monkeypatch.setenv("VIKDB_ENDPOINTS", ",".join(cluster.endpoints))
+        yield cluster
+
+
+@pytest.fixture
+def vikdb_client(vikdb_cluster: Cluster) -> Iterator[Client]:
+    """A client of `vikdb_cluster`."""
+    with Client(vikdb_cluster.endpoints) as client:
+        yield client

@@ -1,0 +1,115 @@
+import socket
+import threading
+
+import pytest
+from support import HANG_UP, PATIENCE, Reply, endpoints_from, failure, relay, success
+
+import vikdb
+from vikdb._router import Pool
+
+
+@pytest.mark.parametrize("fault", ["kill", "freeze"])
+def test_calls_survive_the_failure_of_the_leader(vikdb_cluster, fault):
+    leader = vikdb_cluster.leader()
+    with vikdb.Client(endpoints_from(vikdb_cluster, leader), timeout=PATIENCE) as db:
+        assert db.increment("n") == 1
+        getattr(leader, fault)()
+        assert db.increment("n") == 2
+        leader.thaw()
+        leader.start()
+        vikdb_cluster.leader()
+    assert vikdb.Client(leader.url, timeout=PATIENCE).get("n").text == "2"
+
+
+def test_a_write_whose_response_is_lost_is_applied_once(cluster, db, key, fake_node):
+    def deliver_and_hang_up(request):
+        relay(request, cluster.leader().url)
+        return HANG_UP
+
+    proxy = fake_node(deliver_and_hang_up)
+    assert vikdb.Client([proxy.url, *cluster.endpoints], timeout=PATIENCE).increment(key) == 1
+    assert len(proxy.requests) == 1
+    assert db.get(key).text == "1"
+
+
+def test_writes_work_when_only_followers_are_listed(cluster, key):
+    leader = cluster.leader()
+    followers = [url for url in cluster.endpoints if url != leader.url]
+    assert vikdb.Client(followers, timeout=PATIENCE).increment(key) == 1
+    assert vikdb.Client(followers[:1], timeout=PATIENCE).increment(key) == 2
+
+
+def test_a_write_that_reached_no_node_was_not_applied():
+    with socket.socket() as unused:
+        unused.bind(("127.0.0.1", 0))
+        address = f"127.0.0.1:{unused.getsockname()[1]}"
+        with pytest.raises(vikdb.Unavailable, match=address) as caught:
+            vikdb.Client(address, timeout=0.2).put("a", "b")
+    assert caught.value.outcome == "not_applied"
+
+
+def test_a_write_that_got_no_response_has_an_unknown_outcome():
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        with pytest.raises(vikdb.Unavailable, match="may have taken effect") as caught:
+            vikdb.Client(f"127.0.0.1:{silent.getsockname()[1]}", timeout=0.5).put("a", "b")
+    assert caught.value.outcome == "unknown"
+
+
+def test_a_failed_prefix_delete_does_not_claim_that_nothing_was_deleted(fake_node):
+    node = fake_node(success(deleted=1000, next_path="/kv/range?start=b"), failure(403, "forbidden"))
+    with pytest.raises(vikdb.AccessDenied) as caught:
+        vikdb.Client(node.url).delete_prefix("a")
+    assert caught.value.outcome == "unknown"
+
+
+@pytest.mark.parametrize("reply", [Reply(200, b"<html>"), Reply(200, {"version": 1}), Reply(404, b"not found")])
+def test_another_servers_response_is_not_taken_for_a_result(fake_node, reply):
+    with pytest.raises(vikdb.Error, match="not VikDB's"):
+        vikdb.Client(fake_node(reply).url).get("a")
+
+
+def test_a_proxy_whose_node_is_down_is_retried(fake_node):
+    node = fake_node(Reply(502, b"Bad Gateway"), success(version=7))
+    assert vikdb.Client(node.url, timeout=PATIENCE).put("a", "b") == 7
+
+
+def test_a_hung_name_lookup_does_not_outlast_the_timeout(monkeypatch):
+    release = threading.Event()
+
+    def hang(*arguments, flags, **options):
+        if not flags:
+            release.wait(PATIENCE)
+        raise socket.gaierror("unknown")
+
+    monkeypatch.setattr(socket, "getaddrinfo", hang)
+    with pytest.raises(vikdb.Unavailable, match="not resolved in time"):
+        vikdb.Client("localhost:1", timeout=0.2).get("a")
+    release.set()
+
+
+def test_a_host_name_is_resolved(cluster, key):
+    assert vikdb.Client(cluster.endpoints[0].replace("127.0.0.1", "localhost"), timeout=PATIENCE).increment(key) == 1
+
+
+def test_what_a_block_learns_about_a_failed_node_spares_the_next(cluster, fake_node):
+    failed = fake_node(HANG_UP)
+    db = vikdb.Client([failed.url, cluster.leader().url], timeout=PATIENCE)
+    for _ in range(3):
+        with db.lease(600):
+            pass
+    assert len(failed.requests) == 1
+
+
+def test_a_proxys_size_limit_is_explained(fake_node):
+    with pytest.raises(vikdb.Error, match="too large for a proxy"):
+        vikdb.Client(fake_node(Reply(413, b"<html>")).url).put("a", "b")
+
+
+def test_a_release_that_fails_is_a_warning(fake_node, caplog):
+    with vikdb.Client(fake_node(success(id=7), failure(403, "forbidden")).url).lease(600):
+        pass
+    assert "could not revoke lease 7" in caplog.text
+
+
+def test_a_pool_whose_creation_was_interrupted_can_be_collected():
+    Pool.__new__(Pool).__del__()

@@ -1,0 +1,244 @@
+import asyncio
+import inspect
+import pickle
+from concurrent.futures import ThreadPoolExecutor
+from datetime import datetime, timedelta, timezone
+
+import pytest
+from support import failure, success
+
+import vikdb
+from vikdb import txn
+from vikdb._router import Router
+
+
+def test_a_get_returns_what_a_put_stored(db, key):
+    assert db.get(key) is None
+    version = db.put(key, "grüß")
+    entry = db.get(key)
+    assert entry == vikdb.Entry(key, "grüß".encode(), version)
+    assert entry.text == "grüß"
+    assert db.get(key, stale=True) == entry
+    db.delete(key)
+    assert db.get(key) is None
+
+
+@pytest.mark.parametrize("suffix", [b"/../x", b"/.", b"%2F %+;&=?#", b"\r\nX: y", b"\0", b"\xff\xfe", "ö".encode()])
+def test_any_bytes_work_as_key_prefix_and_value(db, key, suffix):
+    name = key.encode() + suffix
+    version = db.put(name, suffix)
+    (entry,) = db.scan(name)
+    assert entry.raw_key == name
+    assert entry.value == suffix
+    assert db.get(entry.key) == entry
+    assert next(db.watch(name, after=version - 1)).entry == entry
+    assert [revision.key for revision in db.history(name)] == [entry.key]
+    assert db.delete_prefix(name) == 1
+
+
+@pytest.mark.parametrize("name", [".", "..", "range", b"\xad\xa9\xe0", b"\xb7\x19"])
+def test_a_key_is_never_taken_for_part_of_a_path(db, name):
+    db.put(name, "x")
+    assert db.get(name).text == "x"
+
+
+def test_empty_and_large_values_survive(db, key):
+    for value in (b"", bytes(range(256)) * 4096):
+        db.put(key, value)
+        assert db.get(key).value == value
+
+
+def test_a_failed_condition_changes_nothing_and_names_the_current_version(db, key):
+    version = db.put(key, "a", if_version=0)
+    for condition in ({"if_version": version + 1}, {"if_version": 0}, {"if_exists": False}):
+        with pytest.raises(vikdb.ConditionFailed) as put_failure:
+            db.put(key, "b", **condition)
+        with pytest.raises(vikdb.ConditionFailed):
+            db.delete(key, **condition)
+        assert put_failure.value.current_version == version
+        assert put_failure.value.outcome == "not_applied"
+    db.delete(key, if_version=version)
+    with pytest.raises(vikdb.ConditionFailed):
+        db.put(key, "c", if_exists=True)
+
+
+def test_an_error_can_be_passed_to_another_process(db, key):
+    version = db.put(key, "a")
+    with pytest.raises(vikdb.ConditionFailed) as caught:
+        db.put(key, "b", if_exists=False)
+    copy = pickle.loads(pickle.dumps(caught.value))
+    assert copy.code == "precondition_failed"
+    assert copy.current_version == version
+
+
+def test_a_ttl_is_set_kept_and_extended(db, key):
+    db.put(key, "a", ttl=timedelta(hours=1))
+    version = db.put(key, "b", keep_ttl=True)
+    assert 3000 < db.get(key).expires_in <= 3600
+    db.touch(key, 7200, version=version)
+    assert db.get(key).expires_in > 3600
+    with pytest.raises(vikdb.ConditionFailed):
+        db.touch(key, 60, version=version - 1)
+    with pytest.raises(vikdb.KeyNotFound):
+        db.touch(key + "/missing", 60, version=None)
+
+
+def test_writes_with_the_same_idempotency_key_are_applied_once(db, key):
+    assert db.increment(key, 5, idempotency_key=key + " %") == 5
+    assert db.increment(key, 5, idempotency_key=key + " %") == 5
+    assert db.increment(key, -7) == -2
+
+
+def test_a_transaction_runs_the_branch_that_its_conditions_choose(db, key):
+    db.put(key, "7")
+    conditions = [txn.exists(key), txn.number(key, ">", 6), txn.value(key, "==", "7"), txn.absent(key + "/a")]
+    operations = [txn.put(key + "/a", ""), txn.get(key + "/a"), txn.increment(key), txn.get(key + "/b")]
+    first = db.transaction(when=conditions, then=operations)
+    assert first.succeeded
+    assert first.results[1].entry == vikdb.Entry(key + "/a", b"", first.version)
+    assert first.results[2].number == 8
+    assert first.results[3].entry is None
+    second = db.transaction(when=conditions, then=operations, otherwise=[txn.delete_prefix(key)])
+    assert not second
+    assert second.results[0].number == 2
+
+
+def test_an_omitted_result_is_taken_for_neither_a_missing_key_nor_a_failed_write(db, key):
+    operations = [txn.put(key, "a"), txn.get(key)]
+    db.transaction(then=operations, idempotency_key=key)
+    replay = db.transaction(then=operations, idempotency_key=key)
+    with pytest.raises(vikdb.Error, match="omitted") as caught:
+        _ = replay.results[1].entry
+    assert caught.value.outcome != "not_applied"
+
+
+def test_scans_and_prefix_deletes_continue_beyond_one_page(db, key):
+    names = [f"{key}/{number:04}" for number in range(1100)]
+    for start in range(0, len(names), 100):
+        version = db.transaction(then=[txn.put(name, "x") for name in names[start : start + 100]]).version
+    assert [entry.key for entry in db.scan(key, reverse=True, limit=1050)] == names[:49:-1]
+    assert [entry.value for entry in db.scan(start=names[3], end=names[5], keys_only=True)] == [b"", b""]
+    assert len(list(db.history(prefix=key))) == len(names)
+    pinned = db.scan(key, snapshot=True)
+    first = next(pinned)
+    assert db.delete_prefix(key) == len(names)
+    assert [entry.key for entry in [first, *pinned]] == names
+    assert len(list(db.scan(key, at=version))) == len(names)
+    assert list(db.scan(key)) == []
+
+
+def test_earlier_states_can_be_read(db, key):
+    first = db.put(key, "a")
+    db.put(key, "b")
+    deletion = db.delete(key)
+    assert db.get(key, at=first).text == "a"
+    assert db.get(key, at=datetime(2001, 1, 1, tzinfo=timezone.utc)) is None
+    assert [revision.value for revision in db.history(key)] == [None, b"b", b"a"]
+    assert [revision.value for revision in db.history(key, since=first, at=deletion - 1)] == [b"b"]
+    assert next(db.history(key)).time.tzinfo is not None
+
+
+def test_history_comes_from_the_node_that_has_most_of_it(fake_node):
+    item = {"key": "YQ==", "op": "delete", "version": 3}
+    short = fake_node(success(items=[], oldest=9), failure(410, "gone"))
+    long = fake_node(success(items=[item], oldest=0))
+    assert [revision.version for revision in vikdb.Client([short.url, long.url]).history("a")] == [3]
+
+
+def test_revoking_a_lease_deletes_its_keys(db, key):
+    lease = db.grant_lease(600)
+    db.put(key, "a", lease=lease)
+    db.renew_lease(lease)
+    assert db.get(key).lease == lease
+    assert db.lease_keys(lease) == [key]
+    db.revoke_lease(lease)
+    db.revoke_lease(lease)
+    assert db.get(key) is None
+    with pytest.raises(vikdb.LeaseNotFound):
+        db.renew_lease(lease)
+
+
+def test_threads_that_share_a_client_get_their_own_responses(db, key):
+    with ThreadPoolExecutor(8) as threads:
+        sums = list(threads.map(lambda _: db.increment(key), range(100)))
+    assert sorted(sums) == list(range(1, 101))
+
+
+async def test_tasks_beyond_the_connection_limit_wait_their_turn(async_db, key, monkeypatch):
+    exchange = Router._exchange
+    in_flight = set()
+
+    async def checked_exchange(router, connection, *arguments):
+        in_flight.add(connection)
+        assert len(in_flight) <= 64
+        try:
+            return await exchange(router, connection, *arguments)
+        finally:
+            in_flight.remove(connection)
+
+    monkeypatch.setattr(Router, "_exchange", checked_exchange)
+    sums = await asyncio.gather(*(async_db.increment(key) for _ in range(200)))
+    assert sorted(sums) == list(range(1, 201))
+    assert [entry.text async for entry in async_db.scan(key)] == ["200"]
+
+
+def test_an_async_client_outlives_its_first_loop(async_db, key):
+    assert asyncio.run(async_db.increment(key)) == 1
+    assert asyncio.run(async_db.increment(key)) == 2
+
+
+async def test_the_synchronous_client_works_inside_a_running_loop(db, key):
+    with db.register(key, "a"):
+        assert [entry.text for entry in db.scan(key)] == ["a"]
+
+
+def test_both_clients_have_the_same_documented_methods():
+    def methods(client):
+        names = [name for name in dir(client) if not name.startswith("_")]
+        assert all(getattr(client, name).__doc__ for name in names)
+        return {name: inspect.signature(getattr(client, name)).parameters for name in [*names, "__init__"]}
+
+    assert methods(vikdb.Client) == methods(vikdb.AsyncClient)
+
+
+@pytest.mark.parametrize(
+    "call, error, advice",
+    [
+        (lambda db: db.put("", "x"), ValueError, "must not be empty"),
+        (lambda db: db.put("a", 5), TypeError, "str or bytes"),
+        (lambda db: db.put("a", "x", ttl=0), ValueError, "at least 1 second"),
+        (lambda db: db.put("a", "x", ttl="5s"), TypeError, "seconds or a timedelta"),
+        (lambda db: db.put("a", "x", ttl=float("nan")), ValueError, "finite"),
+        (lambda db: db.put("a", "x", ttl=5, lease=7), ValueError, "only one"),
+        (lambda db: db.put("a", "x", if_version=1, if_exists=True), ValueError, "only one"),
+        (lambda db: db.put("a", "x", if_version="1\r\n"), TypeError, "int"),
+        (lambda db: db.put("a", "x", idempotency_key="a\r\nb: c"), ValueError, "printable"),
+        (lambda db: db.put("a", bytes(32 << 20)), vikdb.Error, "larger than"),
+        (lambda db: db.get("a", at=datetime(2026, 1, 1)), ValueError, "time zone"),
+        (lambda db: db.increment("a", 0.5), TypeError, "int"),
+        (lambda db: db.delete_prefix(""), ValueError, "every key"),
+        (lambda db: db.transaction(then=txn.get("a")), TypeError, "list of operations"),
+        (lambda db: db.transaction(when=[txn.get("a")]), TypeError, "list of conditions"),
+        (lambda db: db.transaction(when=[txn.version("a", ">=", 1)]), ValueError, "comparison"),
+        (lambda db: db.scan("a", start="b"), ValueError, "either"),
+        (lambda db: db.scan(5), TypeError, "str or bytes"),
+        (lambda db: db.history(), ValueError, "either"),
+        (lambda db: db.watch(), ValueError, "either"),
+        (lambda db: db.watch("a", after="1&key=b"), ValueError, "position"),
+        (lambda db: db.lock("a", wait=-1), ValueError, "not negative"),
+        (lambda db: db.lock("a").fence, RuntimeError, "with"),
+        (lambda db: db.mirror("a").snapshot(), RuntimeError, "with"),
+    ],
+)
+def test_an_invalid_argument_is_explained_and_nothing_is_sent(fake_node, call, error, advice):
+    node = fake_node(success())
+    with pytest.raises(error, match=advice):
+        call(vikdb.Client(node.url))
+    assert node.requests == []
+
+
+def test_a_nodes_advice_is_given_in_pythons_terms(db, key):
+    with pytest.raises(vikdb.Error, match="pass a datetime$"):
+        db.get(key, at=1_000_000_000)
+    with pytest.raises(vikdb.Gone, match="use a mirror$"):
+        next(db.watch(key, after="1@0123456789abcdef"))

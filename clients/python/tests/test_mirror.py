@@ -1,0 +1,135 @@
+import asyncio
+import base64
+import pickle
+import threading
+
+import pytest
+from support import PATIENCE, Reply, cli, endpoints_from, eventually, failure, restore
+
+import vikdb
+from vikdb import _snapshot, _watch, txn
+from vikdb.testing import Cluster
+
+
+def texts(snapshot):
+    return {name: entry.text for name, entry in snapshot.items()}
+
+
+def state_lines(version, *names):
+    items = [{"type": "item", "key": base64.b64encode(name).decode(), "value": "", "version": 1} for name in names]
+    created = {"type": "created", "id": version, "cluster": "0123456789abcdef"}
+    return [created, {"type": "reset"}, *items, {"type": "synced", "id": version}]
+
+
+def test_a_mirror_is_complete_on_entry_and_its_snapshots_never_change(db, key):
+    db.put(key + "b", "1")
+    db.put(key.encode() + b"\xff", "2")
+    with db.mirror(key) as mirror:
+        before = mirror.snapshot()
+        db.transaction(then=[txn.put(key + "a", "3"), txn.delete(key + "b")])
+        assert mirror.wait(PATIENCE)
+        assert list(mirror.snapshot().values()) == list(db.scan(key))
+    assert texts(before) == {key + "b": "1", key + "\udcff": "2"}
+    assert pickle.loads(pickle.dumps(before)) == before
+    with pytest.raises(TypeError):
+        before[key] = None
+    with pytest.raises(RuntimeError, match="inside its `with` block"):
+        mirror.snapshot()
+
+
+def test_a_snapshot_never_shows_part_of_a_transaction(db, key):
+    def write():
+        for number in range(1, 31):
+            db.transaction(then=[txn.put(f"{key}/{index}", str(number)) for index in range(50)])
+
+    with db.mirror(key) as mirror:
+        writer = threading.Thread(target=write)
+        writer.start()
+        values = set()
+        while values != {"30"}:
+            snapshot = mirror.snapshot()
+            values = set(texts(snapshot).values())
+            assert len(snapshot) in (0, 50)
+            assert len(values) <= 1
+        writer.join()
+
+
+async def test_wait_reports_each_change_once_even_if_it_came_earlier(async_db, key):
+    async with async_db.mirror(key) as mirror:
+        empty = mirror.snapshot()
+        await async_db.delete(key)
+        assert not await mirror.wait(0.1)
+        await async_db.put(key, "a")
+        while not mirror.snapshot():
+            await asyncio.sleep(0.01)
+        assert await mirror.wait(0)
+        assert not await mirror.wait(0)
+        assert await mirror.wait(since=empty)
+
+
+def test_an_interrupted_reload_is_never_shown_and_begins_again(fake_node):
+    proceed = threading.Event()
+
+    def complete_reload(request):
+        proceed.wait(PATIENCE)
+        return Reply(200, state_lines(9, b"new"), hangs=True)
+
+    node = fake_node(Reply(200, state_lines(5, b"old")), Reply(200, state_lines(8, b"partial")[:-1]), complete_reload)
+    with vikdb.Client(node.url).mirror("") as mirror:
+        eventually(lambda: len(node.requests) >= 3)
+        during = mirror.snapshot()
+        proceed.set()
+        assert mirror.wait(PATIENCE)
+        assert list(during) == ["old"]
+        assert list(mirror.snapshot()) == ["new"]
+    assert "since" not in node.requests[2].path
+
+
+def test_a_node_that_pauses_while_it_lists_the_state_is_probed_rather_than_left(fake_node, monkeypatch):
+    monkeypatch.setattr(_watch, "PROGRESS_SILENCE", 0.4)
+    pausing = fake_node(Reply(200, state_lines(5, b"a")[:-1], hangs=True), Reply(503, b""))
+    healthy = fake_node(Reply(200, state_lines(5, b"a"), hangs=True))
+    with vikdb.Client([pausing.url, healthy.url]).mirror(""):
+        eventually(lambda: any(request.path.startswith("/readyz") for request in pausing.requests))
+
+
+def test_a_mirror_ages_while_it_is_rejected_and_then_resumes(fake_node, caplog):
+    accept = threading.Event()
+
+    def respond(request):
+        return Reply(200, state_lines(9, b"new"), hangs=True) if accept.is_set() else failure(401, "unauthorized")
+
+    with vikdb.Client(fake_node(Reply(200, state_lines(5, b"old")), respond).url).mirror("") as mirror:
+        eventually(lambda: mirror.age > 0.3 and "unauthorized" in caplog.text)
+        assert list(mirror.snapshot()) == ["old"]
+        accept.set()
+        assert mirror.wait(PATIENCE)
+
+
+def test_a_mirror_leaves_a_frozen_node(vikdb_cluster):
+    frozen, *others = vikdb_cluster.nodes
+    with vikdb.Client(endpoints_from(vikdb_cluster, frozen)).mirror("") as mirror:
+        frozen.freeze()
+        vikdb.Client([node.url for node in others], timeout=PATIENCE).put("a", "1")
+        assert mirror.wait(PATIENCE)
+        assert texts(mirror.snapshot()) == {"a": "1"}
+
+
+def test_a_mirror_and_a_registration_recover_from_a_restore(tmp_path):
+    with Cluster(1) as cluster:
+        db = vikdb.Client(cluster.endpoints, timeout=PATIENCE)
+        db.put("kept", "before")
+        assert cli(cluster, "backup", tmp_path / "backup").returncode == 0
+        db.put("kept", "after")
+        db.put("dropped", "after")
+        with db.register("service", "up", ttl=600), db.mirror("") as mirror:
+            restore(cluster, tmp_path / "backup")
+            eventually(lambda: texts(mirror.snapshot()) == {"kept": "before", "service": "up"})
+
+
+def test_a_change_copies_only_a_small_part_of_a_snapshot():
+    before = vikdb.Snapshot({str(number): vikdb.Entry(str(number), b"", 1) for number in range(10_000)})
+    after = _snapshot.updated(before, {"7": None})
+    copied = sum(len(new) for old, new in zip(before._buckets, after._buckets, strict=True) if old is not new)
+    assert len(after) == len(before) - 1
+    assert copied < len(before) / 50

@@ -1,0 +1,74 @@
+"""The README's examples, and the package's version."""
+
+import contextlib
+import os
+import re
+import signal
+import subprocess
+import sys
+import textwrap
+
+import pytest
+from support import PATIENCE, REPOSITORY, eventually
+
+import vikdb
+
+README = (REPOSITORY / "clients/python/README.md").read_text(encoding="utf-8")
+EXAMPLES = re.findall(r"```python\n(.*?)```", README, re.DOTALL)
+(SERVICE,) = [example for example in EXAMPLES if "while True" in example]
+(TEST,) = [example for example in EXAMPLES if example.startswith("def test_")]
+SCRIPTS = [example for example in EXAMPLES if example not in (SERVICE, TEST)]
+
+
+@pytest.fixture(autouse=True)
+def endpoints(cluster, monkeypatch):
+    monkeypatch.setenv("VIKDB_ENDPOINTS", ",".join(cluster.endpoints))
+
+
+@pytest.mark.parametrize("script", SCRIPTS, ids=range(len(SCRIPTS)))
+def test_an_example_runs_without_errors_or_warnings(program, script):
+    assert program(script).finish() == ""
+
+
+def test_the_example_service_follows_its_configuration_and_leads_again_after_a_loss(db, program):
+    service = program(SERVICE)
+    fence, rate = service.read_line().split()
+    assert rate == "default"
+    assert [entry.text for entry in db.scan("services/")] == [db.get("leader").text]
+    db.put("config/rate", "fast")
+    eventually(lambda: service.read_line().endswith("fast"))
+    db.delete("leader")
+    eventually(lambda: int(service.read_line().split()[0]) > int(fence))
+    service.interrupt()
+    assert service.finish().endswith("KeyboardInterrupt")
+    assert list(db.scan("services/")) == []
+
+
+def test_the_example_test_passes(tmp_path):
+    (tmp_path / "test_example.py").write_text(TEST)
+    command = [sys.executable, "-m", "pytest", "-p", "vikdb.testing"]
+    result = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, timeout=2 * PATIENCE)
+    assert "1 passed" in result.stdout
+
+
+def test_the_package_has_the_servers_version():
+    assert subprocess.check_output(["vikdb", "-version"], text=True).split() == ["vikdb", vikdb.__version__]
+
+
+def test_sigterm_to_pytest_ends_the_fixtures_nodes(tmp_path):
+    source = """
+        import os, pathlib, signal, time
+        def test(vikdb_cluster):
+            pathlib.Path("pids").write_text(" ".join(str(node._process.pid) for node in vikdb_cluster.nodes))
+            os.kill(os.getpid(), signal.SIGTERM)
+            time.sleep(600)
+        """
+    (tmp_path / "test_example.py").write_text(textwrap.dedent(source))
+    command = [sys.executable, "-m", "pytest", "-p", "vikdb.testing"]
+    subprocess.run(command, cwd=tmp_path, capture_output=True, timeout=2 * PATIENCE)
+    survivors = []
+    for pid in map(int, (tmp_path / "pids").read_text().split()):
+        with contextlib.suppress(ProcessLookupError):
+            os.kill(pid, signal.SIGKILL)
+            survivors.append(pid)
+    assert survivors == []

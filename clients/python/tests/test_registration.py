@@ -1,0 +1,78 @@
+import asyncio
+import threading
+
+import pytest
+from support import eventually, failure, success
+
+import vikdb
+from vikdb._keeper import LeaseKeeper
+
+
+def test_a_key_is_present_for_exactly_the_block(db, key):
+    with db.register(key, "10.0.0.7:80"):
+        assert db.get(key).text == "10.0.0.7:80"
+    assert db.get(key) is None
+
+
+def test_a_key_comes_back_after_it_is_deleted_or_its_lease_ends(db, key):
+    with db.register(key, "a", ttl=600):
+        first = db.get(key)
+        db.delete(key)
+        assert eventually(lambda: db.get(key)).lease == first.lease
+        db.revoke_lease(first.lease)
+        assert eventually(lambda: db.get(key)).lease != first.lease
+    assert db.get(key) is None
+
+
+def test_a_successor_keeps_the_key_when_its_predecessor_leaves(db, key):
+    predecessor = db.register(key, "old", ttl=600)
+    predecessor.__enter__()
+    with db.register(key, "new", ttl=600):
+        predecessor.__exit__(None, None, None)
+        assert db.get(key).text == "new"
+
+
+def test_entering_fails_if_the_key_cannot_be_stored(fake_node):
+    with pytest.raises(vikdb.AccessDenied), vikdb.Client(fake_node(failure(403, "forbidden")).url).register("a", ""):
+        pass
+
+
+def test_a_rejected_put_is_retried_with_the_same_lease_and_a_warning(fake_node, caplog):
+    def respond(request):
+        return failure(404, "key_not_found") if request.command == "GET" else failure(403, "forbidden")
+
+    node = fake_node(respond, success(id=7), success(version=1), respond)
+    with vikdb.Client(node.url).register("a", "", ttl=600):
+        eventually(lambda: len(node.requests) >= 7)
+    assert [request.path for request in node.requests].count("/lease") == 1
+    assert "may be missing" in caplog.text
+
+
+def test_a_new_lease_does_not_take_the_key_from_someone_else(db, key):
+    registration = db.register(key, "mine", ttl=2)
+    with registration:
+        lease = db.get(key).lease
+        db.put(key, "theirs")
+        db.revoke_lease(lease)
+        eventually(lambda: registration._recipe.keeper.id != lease)
+        # By its first renewal, the new lease has had its chance to store the key.
+        keeper = registration._recipe.keeper
+        granted = keeper._renewed_at
+        eventually(lambda: keeper._renewed_at != granted or registration._recipe.keeper is not keeper)
+    assert db.get(key).text == "theirs"
+
+
+def test_a_key_moves_to_a_new_lease_without_a_gap(db, key, monkeypatch):
+    give_up = threading.Event()
+
+    async def keep_alive(keeper):
+        while not give_up.is_set():
+            await asyncio.sleep(0.01)
+        give_up.clear()
+        raise vikdb.LeaseLost("the lease could not be renewed in time")
+
+    monkeypatch.setattr(LeaseKeeper, "keep_alive", keep_alive)
+    with db.register(key, "a", ttl=600):
+        first = db.get(key)
+        give_up.set()
+        eventually(lambda: db.get(key).lease != first.lease)

@@ -1,0 +1,136 @@
+"""The rules of `Call`, on a clock that the tests move."""
+
+import json
+
+import pytest
+
+import vikdb
+from vikdb._messages import Request, Response
+from vikdb._retry import Call, Route
+from vikdb._settings import Endpoint
+
+A, B, C = (Endpoint("http", host, 80) for host in "abc")
+READ = Request("GET", "/kv/YQ")
+WRITE = Request("PUT", "/kv/YQ", is_write=True)
+
+
+def start(request, route=None, timeout=10):
+    return Call(request, route or Route([A, B, C]), now=0, timeout=timeout, max_silence=3)
+
+
+def rejection(status, code, headers=None, **fields):
+    body = {"success": False, "code": code, "error": code, **fields}
+    return Response(status, headers or {}, json.dumps(body).encode())
+
+
+def redirect(location):
+    return rejection(307, "not_leader", {"location": location})
+
+
+def test_endpoints_are_tried_in_turn_with_a_pause_after_each_round():
+    call = start(READ)
+    steps = []
+    for _ in range(4):
+        steps.append((call.pause(0) > 0, call.begin(0).endpoint))
+        call.fail("refused", 0, was_sent=False)
+    assert steps == [(False, A), (False, B), (False, C), (True, A)]
+
+
+def test_a_silent_node_leaves_time_for_the_others_and_the_next_gets_longer():
+    call = start(READ, timeout=4)
+    assert call.begin(0).silence == 1
+    call.fail("silent", 1, was_sent=True)
+    assert call.begin(1).silence == 2
+
+
+def test_all_attempts_at_a_write_have_one_idempotency_key_and_no_other_write_has_it():
+    call = start(WRITE)
+    first = call.begin(0).headers["Idempotency-Key"]
+    call.fail("reset", 0, was_sent=True)
+    assert call.begin(0).headers["Idempotency-Key"] == first
+    assert start(WRITE).begin(0).headers["Idempotency-Key"] != first
+
+
+@pytest.mark.parametrize(
+    "request_, was_sent, outcome",
+    [(WRITE, True, "unknown"), (WRITE, False, "not_applied"), (READ, True, "not_applied")],
+)
+def test_the_outcome_is_unknown_only_if_a_write_was_sent(request_, was_sent, outcome):
+    call = start(request_)
+    call.begin(0)
+    call.fail("reset", 1, was_sent=was_sent)
+    with pytest.raises(vikdb.Unavailable) as caught:
+        call.begin(10)
+    assert caught.value.outcome == outcome
+
+
+@pytest.mark.parametrize(
+    "status, code, outcome",
+    [(412, "precondition_failed", "not_applied"), (413, "too_large", "unknown"), (401, "unauthorized", "unknown")],
+)
+def test_only_a_verdict_from_the_log_settles_an_earlier_attempt(status, code, outcome):
+    call = start(WRITE)
+    call.begin(0)
+    call.accept(rejection(503, "outcome_unknown", outcome="unknown"), 0)
+    call.begin(0)
+    with pytest.raises(vikdb.Error) as caught:
+        call.accept(rejection(status, code, outcome="not_applied"), 0)
+    assert caught.value.outcome == outcome
+
+
+def test_a_redirect_to_an_endpoint_is_followed_and_remembered():
+    route = Route([A, B, C])
+    call = start(WRITE, route)
+    call.begin(0)
+    call.accept(redirect("http://c/kv/YQ"), 0)
+    assert call.begin(0).endpoint == C
+    assert start(WRITE, route).begin(0).endpoint == C
+
+
+@pytest.mark.parametrize("location", ["http://elsewhere/kv/YQ", "https://c:80/kv/YQ", "http://a/kv/YQ", "http://["])
+def test_any_other_redirect_makes_the_follower_forward(location):
+    call = start(WRITE)
+    assert call.begin(0).target.endswith("?forward=false")
+    call.accept(redirect(location), 0)
+    attempt = call.begin(0)
+    assert attempt.endpoint == A
+    assert attempt.target.endswith("?forward=true")
+
+
+def test_a_write_that_had_to_drop_its_idempotency_key_is_not_repeated():
+    call = start(WRITE)
+    call.begin(0)
+    call.accept(rejection(429, "too_many_idempotency_keys", outcome="not_applied"), 0)
+    assert "Idempotency-Key" not in call.begin(0).headers
+    with pytest.raises(vikdb.Unavailable) as caught:
+        call.fail("reset", 0, was_sent=True)
+    assert caught.value.outcome == "unknown"
+
+
+def test_an_earlier_state_is_gone_only_once_every_node_was_asked():
+    call = start(Request("GET", "/kv/YQ?at=1", reads_past=True))
+    call.begin(0)
+    call.accept(rejection(410, "gone"), 0)
+    call.begin(0)
+    call.fail("refused", 0, was_sent=False)
+    call.begin(0)
+    with pytest.raises(vikdb.Gone):
+        call.accept(rejection(410, "gone"), 0)
+
+
+def test_the_final_error_prefers_a_nodes_own_explanation():
+    call = start(READ)
+    call.begin(0)
+    call.accept(rejection(503, "no_leader"), 0)
+    call.begin(0)
+    call.fail("refused", 0, was_sent=False)
+    with pytest.raises(vikdb.Unavailable, match="no_leader"):
+        call.begin(10)
+
+
+def test_a_node_that_was_silent_until_a_cancellation_is_not_tried_first_again():
+    route = Route([A, B, C])
+    call = start(READ, route)
+    call.begin(0)
+    call.abandon(0.5)
+    assert start(READ, route).begin(1).endpoint == B

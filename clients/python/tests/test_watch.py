@@ -1,0 +1,107 @@
+import itertools
+from urllib.parse import parse_qs, urlsplit
+
+import pytest
+from support import PATIENCE, Reply, cli, endpoints_from, failure, restore, success
+
+import vikdb
+from vikdb import _watch, txn
+from vikdb.testing import Cluster
+
+CLUSTER = "0123456789abcdef"
+CREATED = {"type": "created", "id": 5, "cluster": CLUSTER}
+
+
+def change(version):
+    return {"type": "change", "id": version, "changes": [{"op": "delete", "key": "YQ=="}]}
+
+
+def query(request):
+    return parse_qs(urlsplit(request.path).query)
+
+
+def test_a_watch_tells_why_a_key_went_away(db, key):
+    start = db.put(key + "/a", "1")
+    db.delete(key + "/a")
+    with db.register(key + "/b", "2"):
+        pass
+    changes = itertools.islice(db.watch(prefix=key, after=start), 3)
+    assert [(change.kind, change.key[-1]) for change in changes] == [("delete", "a"), ("put", "b"), ("lease", "b")]
+
+
+async def test_resuming_never_skips_the_rest_of_a_transaction(async_db, key):
+    version = (await async_db.transaction(then=[txn.put(key + "a", ""), txn.put(key + "b", "")])).version
+    await async_db.put(key + "c", "")
+    changes = async_db.watch(prefix=key, after=version - 1)
+    first = await anext(changes)
+    last = await anext(changes)
+    assert await anext(async_db.watch(prefix=key, after=first.position)) == first
+    assert (await anext(async_db.watch(prefix=key, after=last.position))).key == key + "c"
+
+
+def test_a_watch_has_no_gaps_or_duplicates_when_its_node_dies(vikdb_cluster, vikdb_client):
+    versions = [vikdb_client.put("a", "")]
+    node = vikdb_cluster.nodes[0]
+    changes = vikdb.Client(endpoints_from(vikdb_cluster, node)).watch("a", after=versions[0] - 1)
+    assert next(changes).version == versions[0]
+    versions.append(vikdb_client.put("a", ""))
+    node.kill()
+    versions.append(vikdb_client.put("a", ""))
+    assert [next(changes).version, next(changes).version] == versions[1:]
+
+
+def test_a_watch_does_not_continue_silently_in_a_restored_cluster(tmp_path):
+    with Cluster(1) as cluster:
+        db = vikdb.Client(cluster.endpoints, timeout=PATIENCE)
+        assert cli(cluster, "backup", tmp_path / "backup").returncode == 0
+        changes = db.watch("a", after=db.put("a", "") - 1)
+        next(changes)
+        restore(cluster, tmp_path / "backup")
+        db.put("a", "")
+        with pytest.raises(vikdb.Gone):
+            next(changes)
+
+
+def test_a_line_without_its_end_is_dropped_and_the_watch_resumes_before_it(fake_node):
+    node = fake_node(Reply(200, [CREATED, change(6), b'{"type":"cha']), Reply(200, [CREATED, change(7)]))
+    changes = vikdb.Client(node.url).watch("a")
+    assert [next(changes).version, next(changes).version] == [6, 7]
+    assert query(node.requests[1])["since"] == [f"6@{CLUSTER}"]
+
+
+def test_a_node_that_stops_sending_progress_is_left(fake_node, monkeypatch):
+    monkeypatch.setattr(_watch, "PROGRESS_SILENCE", 0.2)
+    frozen = fake_node(Reply(200, [CREATED], hangs=True))
+    healthy = fake_node(Reply(200, [CREATED, change(6)]))
+    assert next(vikdb.Client([frozen.url, healthy.url]).watch("a")).version == 6
+    assert query(frozen.requests[0])["progress"] == ["1"]
+
+
+def test_a_node_without_frequent_progress_is_kept_as_long_as_it_answers_probes(fake_node, monkeypatch):
+    monkeypatch.setattr(_watch, "PROGRESS_SILENCE", 2)
+    older = fake_node(
+        failure(400, "bad_request", error='unknown parameter "progress"'),
+        Reply(200, [CREATED], hangs=True),
+        success(),
+        Reply(503, b""),
+    )
+    healthy = fake_node(Reply(200, [CREATED, change(6)]))
+    assert next(vikdb.Client([older.url, healthy.url]).watch("a")).version == 6
+    assert "progress" not in query(older.requests[1])
+    assert [request.path for request in older.requests[2:]] == ["/readyz?allow_full_disk=true"] * 2
+
+
+def test_a_watch_asks_other_nodes_for_changes_that_one_has_discarded(fake_node):
+    nodes = [fake_node(failure(410, "gone")), fake_node(Reply(200, [CREATED, change(6)]))]
+    assert next(vikdb.Client([node.url for node in nodes]).watch("a", after=5)).version == 6
+
+
+def test_a_watch_that_has_begun_waits_out_a_proxys_errors(fake_node):
+    node = fake_node(Reply(200, [CREATED]), Reply(404, b"reloading"), Reply(200, [CREATED, change(6)]))
+    assert next(vikdb.Client(node.url).watch("a")).version == 6
+
+
+@pytest.mark.parametrize("reply", [Reply(200, b""), Reply(200, b"<html>\n")])
+def test_a_watch_at_another_server_fails(fake_node, reply):
+    with pytest.raises(vikdb.Error):
+        next(vikdb.Client(fake_node(reply).url, timeout=0.2).watch("a"))

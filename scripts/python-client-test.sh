@@ -1,0 +1,19 @@
+#!/usr/bin/env bash
+# Runs the tests of clients/python against real nodes. The first run installs pytest and h11 from PyPI.
+#
+#     scripts/python-client-test.sh [PYTEST-ARGUMENT…]
+#     VIKDB_BINARIES=DIR scripts/python-client-test.sh      tests with the `vikdb` in DIR instead of the last build
+set -euo pipefail
+cd "$(dirname "$0")/.."
+
+binaries=$(realpath -m "${VIKDB_BINARIES:-.build/release}")
+readonly binaries tools=$PWD/.build-python-client
+# Otherwise the tests would quietly use a `vikdb` that is installed on this machine.
+if [ ! -x "$binaries/vikdb" ]; then
+    echo "There is no $binaries/vikdb: run make build first." >&2
+    exit 1
+fi
+scripts/python-tools.sh "$tools" h11==0.16.0 pytest==9.2.0
+
+cd clients/python
+PATH=$binaries:$PATH PYTHONPATH=$PWD/src exec "$tools/bin/python" -m pytest --quiet "$@"

@@ -83,6 +83,9 @@ scripts/manual.py "$programs/vikbench" storage >"$prefix/share/man/man1/vikbench
 cp deploy/service/vikdb.service deploy/service/vikdb-backup.service "$prefix/lib/systemd/system/"
 cp deploy/service/sysusers.conf "$prefix/lib/sysusers.d/vikdb.conf"
 cp -r LICENSE README.md CHANGELOG.md docs deploy/service/vikdb.conf "$prefix/share/doc/vikdb/"
+# The manual links to these by relative paths.
+cp --parents deploy/monitoring/{prometheus.yaml,alerts.yaml,grafana-dashboard.json} deploy/service/*.service \
+    "$prefix/share/doc/vikdb/"
 print_licences >"$prefix/share/doc/vikdb/LICENSES-OF-LIBRARIES"
 
 mkdir -p dist

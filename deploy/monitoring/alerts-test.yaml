@@ -459,7 +459,7 @@ tests:
               description: >-
                 Replace the file of -peer-cert-file and its key. The node reloads them within ten seconds, without a
                 restart. Once the certificate has expired, no new connections succeed.
-              runbook: 'docs/operations.md, "HTTPS"'
+              runbook: 'docs/security.md, "HTTPS"'
       - alertname: VikDBCertificateExpires
         eval_time: 5m
       - alertname: VikDBCertificateExpires
@@ -471,7 +471,7 @@ tests:
               description: >-
                 Replace the file of -tls-cert-file and its key. The node reloads them within ten seconds, without a
                 restart. Once the certificate has expired, no new connections succeed.
-              runbook: 'docs/operations.md, "HTTPS"'
+              runbook: 'docs/security.md, "HTTPS"'
 
   # In thirty days and ten minutes.
   - name: a CA expires

@@ -24,7 +24,7 @@ groups:
             Start the nodes that are down: a majority of the voters must be up and able to reach each other. If all
             nodes are up, their logs say why they cannot connect. If a majority is lost for good, see
             docs/backup-and-recovery.md, "A lost majority".
-          runbook: 'docs/log-messages.md, "Connections between nodes"'
+          runbook: 'docs/runbook.md, "Connections between nodes"'
 
       - alert: VikDBTwoLeaders
         expr: sum by (cluster) (vikdb_is_leader * (vikdb_loop_silence_seconds < bool 5)) > 1
@@ -38,7 +38,7 @@ groups:
             all nodes. Stop those that were started with other directories or another -cluster, and keep their data
             until you know which writes they took. If the clusters are meant to be separate, give each its own label
             "cluster" in Prometheus.
-          runbook: 'docs/log-messages.md, "Members and leadership"'
+          runbook: 'docs/runbook.md, "Members and leadership"'
 
       - alert: VikDBNodeDown
         expr: up{job="vikdb"} == 0
@@ -50,7 +50,7 @@ groups:
           description: >-
             Start it again. If it does not stay up, the last line of its log says why. If its disk or machine is lost,
             replace it.
-          runbook: 'docs/log-messages.md, "Fatal errors"'
+          runbook: 'docs/runbook.md, "Fatal errors"'
 
       # Only the leader knows its followers. A cluster tolerates the loss of half its voting followers, rounded down.
       # Learners do not count, but version 0.2 does not report which followers are learners.
@@ -117,7 +117,7 @@ groups:
           description: >-
             Its log or the "member" check of its /readyz says why: it is waiting to be added, was removed, is being
             rejected, or cannot connect.
-          runbook: 'docs/log-messages.md, "Connections between nodes"'
+          runbook: 'docs/runbook.md, "Connections between nodes"'
 
       - alert: VikDBApplyBehind
         expr: vikdb_apply_behind_seconds > 5
@@ -129,7 +129,7 @@ groups:
           description: >-
             Its reads time out. The load is too high for the -sstable-dir disk: check what else uses that disk, or
             move the node to a faster one.
-          runbook: 'docs/log-messages.md, "Disk and engine"'
+          runbook: 'docs/runbook.md, "Disk and engine"'
 
       # If a node is down, that is the cause, and has its own alert.
       - alert: VikDBFollowerSilent
@@ -144,7 +144,7 @@ groups:
           description: >-
             All monitored nodes are up, so the connection is at fault. The logs of {{ $labels.node_id }} and of
             the leader, {{ $labels.instance }}, say why. If that member is gone for good, remove it.
-          runbook: 'docs/log-messages.md, "Connections between nodes"'
+          runbook: 'docs/runbook.md, "Connections between nodes"'
 
       # A new leader cannot know how far behind a silent follower is.
       - alert: VikDBFollowerLags
@@ -206,7 +206,7 @@ groups:
           description: >-
             Flushes and merges cannot keep up with the writes. Check what else uses the -sstable-dir disk, use a
             faster one, or raise -memtable-max-size if the load comes in bursts.
-          runbook: 'docs/log-messages.md, "Disk and engine"'
+          runbook: 'docs/runbook.md, "Disk and engine"'
 
       - alert: VikDBPeerViolation
         expr: increase(vikdb_peer_violations_total[1h]) > 0
@@ -217,7 +217,7 @@ groups:
           description: >-
             Do not restart or wipe anything yet. The log of {{ $labels.instance }} names the member. Look for a disk
             that lost data or was rolled back, or for two processes with copies of one store.
-          runbook: 'docs/log-messages.md, "Members and leadership"'
+          runbook: 'docs/runbook.md, "Members and leadership"'
 
       - alert: VikDBSnapshotsRepeated
         expr: increase(vikdb_snapshots_repeated_total[1h]) > 0
@@ -237,7 +237,7 @@ groups:
         annotations:
           summary: "The audit log of {{ $labels.instance }} has gaps"
           description: Its disk is full or too slow. Free space there, or move the -audit-log file to another disk.
-          runbook: 'docs/operations.md, "The audit log"'
+          runbook: 'docs/security.md, "The audit log"'
 
       # One client that retries every ten seconds is enough, whichever nodes it tries.
       - alert: VikDBRequestsRejected
@@ -250,7 +250,7 @@ groups:
           description: >-
             A client has no valid token (unauthorized) or lacks a right (forbidden). Find it in the audit log. Look for
             a token that was deleted, or rotated before all its clients had the new secret.
-          runbook: 'docs/security.md, "Tokens"'
+          runbook: 'docs/security.md, "Access tokens"'
 
       - alert: VikDBCertificateExpiresSoon
         expr: 86400 <= vikdb_certificate_expiry_timestamp_seconds - time() < 14 * 86400
@@ -266,7 +266,7 @@ groups:
             Replace the file of {{ if eq $labels.use "api" }}-tls-cert-file{{ else }}-peer-cert-file{{ end }} and its
             key. The node reloads them within ten seconds, without a restart. Once the certificate has expired, no new
             connections succeed.
-          runbook: 'docs/operations.md, "HTTPS"'
+          runbook: 'docs/security.md, "HTTPS"'
 
       - alert: VikDBCertificateExpires
         expr: vikdb_certificate_expiry_timestamp_seconds - time() < 86400
@@ -288,7 +288,7 @@ groups:
           description: >-
             Renew it, and copy its new certificate to all nodes and clients: once it has expired, they reject every
             certificate that it has signed. If it was replaced, remove it from the files.
-          runbook: 'docs/operations.md, "Renewing a CA"'
+          runbook: 'docs/security.md, "Renewing a CA"'
 
       # A rolling restart moves leadership once for each node at most.
       - alert: VikDBLeadershipMoves
@@ -336,4 +336,4 @@ groups:
           summary: "{{ $labels.instance }} has {{ $value }} peers that do not encrypt"
           description: >-
             Finish enabling encryption: give all nodes the secret, then restart them without -accept-plain-peers.
-          runbook: 'docs/operations.md, "Beginning to encrypt"'
+          runbook: 'docs/security.md, "Beginning to encrypt"'

@@ -11,9 +11,9 @@ info:
   summary: A replicated key-value store.
   description: |
     Keys and values are bytes, encoded as Base64 except under `/raw/`. Any node serves reads. Followers redirect or
-    forward writes to the leader.
+    forward writes to the leader. A field named `index`, and `id` in a watch, is a version.
 
-    Later versions may add response fields. Unknown or duplicate request fields and unknown parameters return 400,
+    Later releases may add response fields. Unknown or duplicate request fields and unknown parameters return 400,
     except that a `GET` that takes no parameters ignores them. Configurable limits are shown with their defaults.
 
     The routes of etcd's JSON gateway (`/version` and those under `/v3`) follow etcd's own description, as far as
@@ -24,24 +24,26 @@ info:
     - An unknown path returns 404 `path_not_found`. An unsupported method returns 405 `method_not_allowed` with `Allow`.
     - Every response has `Date` and `Cache-Control: no-cache`.
     - Clients other than browsers may omit `Content-Type: application/json` or send the form type, as `curl -d` does.
-    - Pages from `-allowed-origins` get CORS headers, and 204 for an `OPTIONS` preflight, which needs no token and
-      allows `Authorization`.
+    - Pages from `-allowed-origins` get CORS headers, and 204 for an `OPTIONS` preflight, which needs no access token
+      and allows `Authorization`.
+    - A request that takes no body discards one, but an admin request returns 400 if its body has fields.
     - An unescaped `;` in a query returns 400, because some clients use it as a separator.
     - Admin requests must come from the node's own machine, or have an admin token. If `-admin-addr` is set, they are
       accepted only at that address, which also serves the rest of the API.
-    - While tokens are enforced, requests need one with sufficient rights, as docs/security.md says. Admin requests then
-      need the right `admin` even on the node's own machine.
+    - While access tokens are enforced, requests need one with sufficient rights, as docs/security.md says. Admin
+      requests then need the right `admin` even on the node's own machine.
 
     On every connection:
 
     - `Expect: 100-continue` gets an immediate 100, redirect or rejection. `Upgrade` is ignored.
     - A `Content-Length` with a leading zero returns 400, because a proxy may read it as octal.
+    - Some legal but unusual whitespace returns 400, such as a tab after the value of `Content-Length`.
     - If a request is rejected before its body arrives, the node responds immediately. It then drains up to 32 MiB at
       the usual minimum rate, so that the client sees the response instead of a reset.
     - After the first 1,000 chunks of a body, chunks must average 8 bytes, because tiny chunks are expensive. Otherwise
       the request gets 400.
     - Pipelined requests are served one at a time, in order, taking turns with other connections.
-    - A stopping node refuses new connections. It closes open ones after their next response (`Connection: close`) or
+    - A stopping node rejects new connections. It closes open ones after their next response (`Connection: close`) or
       after half a second of idleness.
   license:
     name: Apache License 2.0
@@ -49,7 +51,7 @@ info:
 servers:
   - url: /
     description: The node that serves this document.
-# A token is optional unless the mode is `enforce`.
+# An access token is optional unless the mode is `enforce`.
 security:
   - {}
   - bearer: []
@@ -348,6 +350,12 @@ paths:
             Long-poll timeout in seconds. Instead of a stream, returns one response with the next changes, or with none
             on timeout.
           schema: {type: integer, minimum: 1, maximum: 300}
+        - name: progress
+          in: query
+          description: |
+            A healthy node sends a line at least this often, in seconds; the default is 10. Cannot be combined with
+            `wait`.
+          schema: {type: integer, minimum: 1, maximum: 60}
         - $ref: "#/components/parameters/Encoding"
       responses:
         "200":
@@ -888,7 +896,7 @@ paths:
         - $ref: "#/components/parameters/MinIndex"
       responses:
         "200":
-          description: The leases, ordered by id. While tokens are enforced, only admins see those of others.
+          description: The leases, ordered by id. While access tokens are enforced, only admins see those of others.
           content:
             application/json:
               schema:
@@ -1185,7 +1193,7 @@ paths:
           headers: &readRawHeaders
             ETag: {$ref: "#/components/headers/ETag"}
             Vik-Index:
-              description: Log index at which the read was served.
+              description: Version of the state that the read saw.
               required: true
               schema: {$ref: "#/components/schemas/Index"}
             Vik-Expires-In: {$ref: "#/components/headers/ExpiresIn"}
@@ -1304,7 +1312,7 @@ paths:
           description: The node is running.
           headers: &livezHeaders
             Vik-Level:
-              description: The cluster's feature level. `Idempotency-Key` needs level 4.
+              description: The cluster level. `Idempotency-Key` needs cluster level 4.
               required: true
               schema: {type: integer, minimum: 1}
           content:
@@ -1580,7 +1588,7 @@ paths:
       operationId: setMember
       tags: [cluster]
       summary: Add a member, or change its address
-      description: Admin request.
+      description: Admin request. Wildcard addresses, such as `0.0.0.0`, are rejected.
       parameters:
         - $ref: "#/components/parameters/Forward"
       requestBody:
@@ -1836,7 +1844,7 @@ paths:
       summary: Read committed log entries, as an archiver does
       description: |
         Admin request, which the right `backup` allows too. Returns about 1 MiB of entries, or a single larger one, in
-        the format of an archive's runs (see storage-format.md).
+        the format of an archive's runs (see storage-format.md). A node serves up to 128 MiB a second.
       parameters: &logParameters
         - name: after
           in: query
@@ -1968,7 +1976,7 @@ paths:
           schema: {$ref: "#/components/schemas/PastIndex"}
         - name: backup
           in: query
-          description: The index of the newest full backup, at most `through`. Needs `backup_time`, and level 12.
+          description: The newest full backup's version, at most `through`. Needs `backup_time` and cluster level 12.
           schema: {$ref: "#/components/schemas/PastIndex"}
         - name: backup_time
           in: query
@@ -1980,7 +1988,8 @@ paths:
           schema: {type: integer, minimum: 0, maximum: 253402300799}
         - name: lost
           in: query
-          description: With `through=0` alone, withdraws all reports because the archive has lost files. Needs level 12.
+          description: |
+            With `through=0` alone, withdraws all reports because the archive has lost files. Needs cluster level 12.
           schema: {type: boolean}
       responses:
         "200": {$ref: "#/components/responses/Changed"}
@@ -2042,10 +2051,10 @@ paths:
       operationId: getOwnToken
       tags: [tokens]
       summary: Get the mode and the caller's rights
-      description: An invalid token returns 401 in every mode.
+      description: An invalid access token returns 401 in every mode.
       responses:
         "200":
-          description: The caller. Without a token, `name` is `null` and `allow` is empty.
+          description: The caller. Without an access token, `name` is `null` and `allow` is empty.
           content:
             application/json:
               schema:
@@ -2076,7 +2085,7 @@ paths:
     get:
       operationId: getTokens
       tags: [tokens]
-      summary: List tokens, page by page
+      summary: List access tokens, page by page
       description: Admin request. The read is always linearizable.
       parameters: &tokensParameters
         - name: from
@@ -2092,7 +2101,7 @@ paths:
           schema: {type: boolean, default: false}
       responses:
         "200":
-          description: The tokens, ordered by name.
+          description: The access tokens, ordered by name.
           content:
             application/json:
               schema:
@@ -2143,10 +2152,10 @@ paths:
     post:
       operationId: createToken
       tags: [tokens]
-      summary: Create a token
+      summary: Create an access token
       description: |
-        Admin request. Returns 409 if the cluster has 20,000 tokens, or if the name exists, unless that token has the
-        given `secret` and the same rights.
+        Admin request. Returns 409 if the cluster has 20,000 access tokens, or if the name exists, unless that token has
+        the given `secret` and the same rights.
       requestBody:
         required: true
         content:
@@ -2187,7 +2196,7 @@ paths:
     put:
       operationId: updateToken
       tags: [tokens]
-      summary: Replace a token's rights
+      summary: Replace an access token's rights
       description: Admin request.
       requestBody:
         required: true
@@ -2219,7 +2228,7 @@ paths:
     delete:
       operationId: deleteToken
       tags: [tokens]
-      summary: Delete a token
+      summary: Delete an access token
       description: Admin request.
       responses: *changeOfTokenResponses
 
@@ -2229,7 +2238,7 @@ paths:
     post:
       operationId: startRotation
       tags: [tokens]
-      summary: Give a token a second secret
+      summary: Give an access token a second secret
       description: Admin request. Both secrets are valid until the rotation ends. Returns 409 if one is in progress.
       responses:
         "200": {$ref: "#/components/responses/NewSecret"}
@@ -2268,10 +2277,10 @@ paths:
     put:
       operationId: setTokenMode
       tags: [tokens]
-      summary: Set whether tokens are required
+      summary: Set whether access tokens are required
       description: |
-        Admin request. Switching to `enforce` needs a token with the right `admin` on this request. It returns 409
-        unless the node is standalone or its peers are authenticated, without `-accept-plain-peers`.
+        Admin request. Switching to `enforce` needs an access token with the right `admin` on this request. It returns
+        409 unless the node is standalone or its peers are authenticated, without `-accept-plain-peers`.
       requestBody:
         required: true
         content:
@@ -2308,7 +2317,7 @@ components:
     basic:
       type: http
       scheme: basic
-      description: The token's name as the user, and its secret as the password.
+      description: The access token's name as the user, and its secret as the password.
 
   parameters:
     Key:
@@ -2341,7 +2350,7 @@ components:
       name: id
       in: path
       required: true
-      description: The token's name.
+      description: The access token's name.
       schema: {$ref: "#/components/schemas/TokenName"}
       example: app
     IfMatch:
@@ -2373,8 +2382,8 @@ components:
         knows is closed.
 
         The default is `false`, except with `-forward-writes` and under `/raw/`. Many clients can send a file or stream
-        only once, and would store an empty value after a redirect. Once any token exists, it is also `true` for a write
-        with an `Authorization` header, which clients drop at a redirect.
+        only once, and would store an empty value after a redirect. Once any access token exists, it is also `true` for
+        a write with an `Authorization` header, which clients drop at a redirect.
 
         Without forwarding, an admin request is redirected to the leader's API address, where the caller must also be
         local. At `-admin-addr` it gets 503 instead, because nodes do not advertise that address.
@@ -2385,7 +2394,7 @@ components:
       description: |
         Makes the write take effect once, however often and wherever it is sent. The key is 1 to 255 ASCII characters;
         surrounding quotes are ignored. The header has no effect on reads and lease renewals, nor on other lease
-        requests below level 5.
+        requests below cluster level 5.
       schema: {type: string, minLength: 1, maxLength: 255, pattern: '^[!#-~]([ -~]*[!#-~])?$'}
       example: 3b241101-e2bb-4255-8caf-4136c566a962
     IdempotencySince:
@@ -2412,7 +2421,7 @@ components:
       in: query
       description: |
         Reads the state at this point, without `expires_in`. Needs the right `history`, and cannot be combined with
-        `wait` or `pin`. An index up to 1,000 beyond the node's waits like `min_index`; any other that does not exist
+        `wait` or `pin`. A version up to 1,000 beyond the node's waits like `min_index`; any other that does not exist
         yet gets 400.
       schema: {$ref: "#/components/schemas/Point"}
     HistoryKey:
@@ -2433,7 +2442,7 @@ components:
     MinIndex:
       name: min_index
       in: query
-      description: A `version` or `index` from an earlier response. The node waits until it has applied that index.
+      description: A `version` or `index` from an earlier response. The node waits until it has applied that version.
       schema: {type: integer, format: int64, minimum: 0, maximum: 4611686018427387904}
     Start:
       name: start
@@ -2588,7 +2597,7 @@ components:
               version: {$ref: "#/components/schemas/Version"}
           example: {success: true, version: 1003}
     NewSecret:
-      description: The token with its new secret, which cannot be read again. `token` is omitted if you gave the secret.
+      description: The access token with its new secret, which is shown once. `token` is omitted if you gave the secret.
       content:
         application/json:
           schema:
@@ -2646,7 +2655,7 @@ components:
             $ref: "#/components/schemas/Failure"
             properties: {code: {const: bad_request}}
     Unauthorized:
-      description: "`unauthorized`: the token is missing or invalid."
+      description: "`unauthorized`: the access token is missing or invalid."
       headers:
         WWW-Authenticate: {$ref: "#/components/headers/Authenticate"}
       content:
@@ -2656,8 +2665,8 @@ components:
             properties: {code: {const: unauthorized}}
     Forbidden:
       description: |
-        `forbidden`: the token lacks a right or does not own the lease, an admin request came from the wrong address or
-        through a proxy, or the origin or host name is not allowed.
+        `forbidden`: the access token lacks a right or does not own the lease, an admin request came from the wrong
+        address or through a proxy, or the origin or host name is not allowed.
       content:
         application/json:
           schema:
@@ -2686,7 +2695,7 @@ components:
             $ref: "#/components/schemas/Failure"
             properties: {code: {const: member_not_found}}
     TokenNotFound:
-      description: "`token_not_found`: there is no such token."
+      description: "`token_not_found`: there is no such access token."
       content:
         application/json:
           schema:
@@ -2702,7 +2711,7 @@ components:
     Conflict:
       description: |
         `conflict`: a value to increment is not a number or would overflow, a key to touch is leased, a change of
-        members is invalid or would leave too few reachable voters, a change of tokens is not possible now, or an
+        members is invalid or would leave too few reachable voters, a change of access tokens is not possible now, or an
         archive is of another cluster.
       content:
         application/json:
@@ -2791,7 +2800,7 @@ components:
     NotEnabled:
       description: |
         `not_enabled`: a member runs a build that does not support this feature (conditions, transactions, times to
-        live, leases, idempotency keys, tokens, history or archives).
+        live, leases, idempotency keys, access tokens, history or archives).
       content:
         application/json:
           schema:
@@ -2800,7 +2809,7 @@ components:
     Unavailable:
       description: |
         - `no_leader`: no majority is reachable, or no leader is known. A node also needs a majority to tell that a
-          token is invalid.
+          access token is invalid.
         - `leader_unreachable`: the node cannot redirect to the leader, for example because members advertise each
           other's addresses and the redirect would loop. `error` names the leader's address. There is no `Retry-After`.
         - `behind`: the node has not yet applied the entries that the read must see.
@@ -2881,7 +2890,7 @@ components:
         `read:PREFIX`, `write:PREFIX`, `history:PREFIX`, `metrics`, `backup` or `admin`. Prefixes are percent-encoded;
         responses
         encode space, `,`, `%`, `*` and everything outside printable ASCII. A prefix that ends in an unescaped `*`
-        returns 400. A token may have 64 prefixes, of 4,096 bytes in total.
+        returns 400. An access token may have 64 prefixes, of 4,096 bytes in total.
       items: {type: string, pattern: "^(read:|write:|history:|metrics$|backup$|admin$)"}
     Token:
       type: object
@@ -2890,7 +2899,7 @@ components:
         name: {$ref: "#/components/schemas/TokenName"}
         allow: {$ref: "#/components/schemas/Rights"}
         created: {$ref: "#/components/schemas/Version"}
-        rotating: {type: boolean, description: Whether the token has two secrets.}
+        rotating: {type: boolean, description: Whether the access token has two secrets.}
         last_used:
           type: array
           description: For each secret, the old one first, the Unix time of its last known use.
@@ -2941,7 +2950,7 @@ components:
         - `closing`: the node is stopping.
         - `unavailable`: the node has not heard from a majority for 30 s, or needs the slot for another client address.
         - `gone`: the client read so slowly that the next entry is no longer in the log.
-        - `forbidden`: the client may no longer read these keys. Resuming with the same token returns 401 or 403.
+        - `forbidden`: the client may no longer read these keys. Resuming with the same access token returns 401 or 403.
       oneOf:
         - $ref: "#/components/schemas/WatchEvent"
         - type: object
@@ -3005,11 +3014,11 @@ components:
       minimum: 0
     Version:
       allOf: [{$ref: "#/components/schemas/Index"}]
-      description: Index of the log entry that made the change.
+      description: The version of the write that made the change, which is the index of its log entry.
     PastIndex: {type: integer, format: int64, minimum: 0, maximum: 4611686018427387904}
     Point:
       type: string
-      description: A log index, or the start of a second, given in RFC 3339 or as `@` and Unix seconds.
+      description: A version, or the start of a second, given in RFC 3339 or as `@` and Unix seconds.
       pattern: '^(0|[1-9][0-9]*|@[0-9]+|[0-9]{4}-[0-9]{2}-[0-9]{2}[Tt ][0-9:.]+([Zz]|[-+][0-9]{2}:?[0-9]{2}))$'
     Revision:
       type: object
@@ -3037,7 +3046,7 @@ components:
             max_size: {type: integer, minimum: 0, description: "`-history-max` in bytes, or less if the disk is short."}
     ReadIndex:
       allOf: [{$ref: "#/components/schemas/Index"}]
-      description: Log index at which the read was served.
+      description: Version of the state that the read saw.
     NodeID:
       type: string
       description: A `-node-id`.
@@ -3328,7 +3337,7 @@ components:
             level:
               type: integer
               minimum: 1
-              description: The feature level that the cluster has enabled, limited by its members' builds.
+              description: The cluster level, which is the set of features that all members support.
             incoming_snapshot_percent:
               type: integer
               description: Present only while a snapshot is arriving.

@@ -1,15 +1,12 @@
 #!/usr/bin/env python3
-"""Writes docs/cli.md from the help of vikdb and vikbench.
+"""Writes docs/cli.md and docs/flags.md from the help of vikdb and vikbench.
 
     scripts/cli-reference.py [DIR]              DIR holds the programs; default: .build/release
-    scripts/cli-reference.py --check [DIR]      writes nothing; prints a diff and exits with 1 if the page is outdated
+    scripts/cli-reference.py --check [DIR]      writes nothing; prints a diff and exits with 1 if a page is outdated
 """
-import argparse
-import difflib
 import itertools
 import os
 import re
-import shlex
 import subprocess
 import sys
 import textwrap
@@ -18,18 +15,21 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import NamedTuple
 
-ROOT = Path(__file__).resolve().parent.parent
-PAGE = "docs/cli.md"
-COLUMNS = 120
+from generated_pages import main, markdown, paragraph, table
+
+NOTICE = "<!-- Generated from the programs' help: run scripts/cli-reference.py. -->"
 # vikbench dispatches to `storage` itself, so its help does not list that command.
 BENCHMARKS = ["vikbench", "vikbench storage"]
-# FlagTableTests generates the table of this command's flags.
+# This command's flags have a page of their own.
 NODE_COMMAND = "vikdb run"
-NODE_FLAGS = "[Operations](operations.md#flags) lists the flags."
+NODE_FLAGS = "Its flags are listed under [node flags](flags.md)."
 
 # A description starts in column 27: on its label's line, or on the next if the label is too long.
 ENTRY = re.compile(r"^  (?:(\S.*)\n {26}|(\S.{22}) )(\S.*)$", re.MULTILINE)
-FLAG = re.compile(r"(?<![^\s(])(--?[a-z][a-z0-9-]*)")
+SECTION_TITLE = re.compile(r"^([A-Z][A-Z0-9 ,'&/-]*):$", re.MULTILINE)
+# A help text may end with a line that points to more help, or to the pages that this script writes.
+POINTER = re.compile(r"^(?:  See '.*' for detailed help\.| {0,2}\S.*docs/\S+\.md.*)\n*\Z", re.MULTILINE)
+DEFAULT = re.compile(r" \(default: (.*)\)$")
 
 
 class Entry(NamedTuple):
@@ -44,9 +44,14 @@ class Help:
     abstract: str
     discussion: str
     usage: str
-    arguments: list[Entry]
+    # The arguments and flags, by the title of their section.
+    sections: dict[str, list[Entry]]
     # The full names of the subcommands, by the title of their group.
     groups: dict[str, list[str]]
+
+    @property
+    def arguments(self) -> list[Entry]:
+        return [entry for entries in self.sections.values() for entry in entries]
 
 
 def help_text(programs: Path, command: str) -> str:
@@ -62,13 +67,14 @@ def help_text(programs: Path, command: str) -> str:
 
 
 def read_help(programs: Path, command: str) -> Help:
-    text = re.sub(r"(?m)^  See '.*' for detailed help\.$", "", help_text(programs, command))
+    text = help_text(programs, command)
     parts = re.fullmatch(r"OVERVIEW: (.*?)\n(.*?)\nUSAGE: (.*?)\n(\n.*)", text, re.DOTALL)
     if not parts:
         sys.exit(f"the help of {command} lacks an overview or a usage")
-    page = Help(command, parts[1], parts[2].strip("\n"), parts[3], [], {})
-    before, *sections = re.split(r"(?m)^([A-Z][A-Z ]*):$", parts[4])
-    if unread := (before + "".join(ENTRY.sub("", body) for body in sections[1::2])).strip():
+    page = Help(command, parts[1], parts[2].strip("\n"), parts[3], {}, {})
+    before, *sections = SECTION_TITLE.split(parts[4])
+    leftovers = before + "".join(ENTRY.sub("", body) for body in sections[1::2])
+    if unread := POINTER.sub("", leftovers).strip():
         sys.exit(f"cannot parse this part of the help of {command}:\n{unread}")
     for title, body in zip(sections[::2], sections[1::2], strict=True):
         entries = [Entry((long or short).strip(), description) for long, short, description in ENTRY.findall(body)]
@@ -76,7 +82,7 @@ def read_help(programs: Path, command: str) -> Help:
             group = title.removesuffix("SUBCOMMANDS").strip().lower()
             page.groups[group] = [f"{command} {entry.label.split()[0]}" for entry in entries]
         else:
-            page.arguments += [entry for entry in entries if not entry.label.endswith("--help")]
+            page.sections[title] = [entry for entry in entries if not entry.label.endswith("--help")]
     return page
 
 
@@ -84,20 +90,6 @@ def read_with_subcommands(programs: Path, command: str) -> list[Help]:
     page = read_help(programs, command)
     names = itertools.chain.from_iterable(page.groups.values())
     return [page, *(child for name in names for child in read_with_subcommands(programs, name))]
-
-
-def markdown(text: str) -> str:
-    """Formats flags as code, and escapes the rest."""
-    parts = FLAG.split(text)
-    return "".join(
-        f"`{part}`" if index % 2 else re.sub(r"[\\`*<\[$~]|\b_|_\b", r"\\\g<0>", part)
-        for index, part in enumerate(parts))
-
-
-def paragraph(text: str) -> str:
-    # One column is left for escaping a line's first word, if that would start a list, heading or quotation.
-    wrapped = textwrap.fill(text, COLUMNS - 1, break_long_words=False, break_on_hyphens=False)
-    return re.sub(r"(?m)^(?:(?=[-+#>=])|\d+(?=[.)](?: |$)))", r"\g<0>\\", wrapped)
 
 
 def fenced(text: str) -> str:
@@ -125,11 +117,6 @@ def spelling(entry: Entry) -> str:
     return re.sub(r"(-[a-z0-9-]+), -\1(?![a-z0-9-])", r"\1", entry.label)
 
 
-def table(header: list[str], rows: list[list[str]]) -> str:
-    lines = ["| " + " | ".join(cell.replace("|", "\\|") for cell in row) + " |" for row in [header, *rows]]
-    return "\n".join([lines[0], "|---" * len(header) + "|", *lines[1:]])
-
-
 def argument_table(entries: list[Entry]) -> str:
     return table(["argument", "meaning"], [[f"`{spelling(entry)}`", markdown(entry.description)] for entry in entries])
 
@@ -137,9 +124,9 @@ def argument_table(entries: list[Entry]) -> str:
 def section(page: Help, common: list[Entry]) -> list[str]:
     level = "###" if " " in page.command else "##"
     blocks = [f"{level} {page.command}", paragraph(markdown(page.abstract)), fenced(synopsis(page))]
-    blocks += discussion_blocks(page.discussion)
     if page.command == NODE_COMMAND:
         return [*blocks, NODE_FLAGS]
+    blocks += discussion_blocks(page.discussion)
     if own := [entry for entry in page.arguments if entry not in common]:
         blocks.append(argument_table(own))
     shared = [f"`{spelling(entry).split()[0]}`" for entry in page.arguments if entry in common]
@@ -149,9 +136,7 @@ def section(page: Help, common: list[Entry]) -> list[str]:
     return blocks
 
 
-def reference(programs: Path) -> str:
-    vikdb = read_with_subcommands(programs, "vikdb")
-    benchmarks = [page for command in BENCHMARKS for page in read_with_subcommands(programs, command)]
+def commands_page(vikdb: list[Help], benchmarks: list[Help]) -> list[str]:
     uses = Counter(entry for page in vikdb for entry in page.arguments)
     common = [entry for entry, count in uses.items() if count > len(vikdb) / 2]
 
@@ -160,31 +145,44 @@ def reference(programs: Path) -> str:
         [f"[`{page.command}`](#{page.command.replace(' ', '-')})", groups.get(page.command, ""),
          markdown(page.abstract)] for page in vikdb + benchmarks]
     blocks = [
-        "# Commands", "<!-- Generated from the programs' help: run scripts/cli-reference.py. -->",
-        table(["command", "group", "purpose"], index),
+        "# Commands", NOTICE, table(["command", "group", "purpose"], index),
         *section(vikdb[0], common), "### Common flags", argument_table(common)]
     for page in vikdb[1:] + benchmarks:
         blocks += section(page, common)
-    return "\n\n".join(blocks) + "\n"
+    return blocks
 
 
-def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("programs", type=Path, nargs="?", metavar="DIR", help="the directory of vikdb and vikbench")
-    parser.add_argument("--check", action="store_true", help="compare instead of writing")
-    options = parser.parse_args()
-    path = ROOT / PAGE
-    generated = reference((options.programs or ROOT / ".build/release").absolute())
-    if not options.check:
-        path.write_text(generated, encoding="utf-8")
-        return
-    current = path.read_text(encoding="utf-8") if path.exists() else ""
-    if current != generated:
-        diff = difflib.unified_diff(current.splitlines(True), generated.splitlines(True), PAGE, "the programs' help")
-        print("".join(diff), end="", flush=True)
-        directory = f" {shlex.quote(str(options.programs))}" if options.programs else ""
-        sys.exit(f"{PAGE} is out of date: run scripts/cli-reference.py{directory}")
+def flag_row(entry: Entry) -> list[str]:
+    default = DEFAULT.search(entry.description)
+    meaning = DEFAULT.sub("", entry.description)
+    return [f"`{spelling(entry)}`", f"`{default[1]}`" if default else "", markdown(meaning)]
+
+
+def heading(title: str) -> str:
+    """The title of a section, which the help prints in capitals, as a heading."""
+    if title == "OPTIONS":
+        # The parser's own title for the flags that belong to no group.
+        return "## Other flags"
+    return "## " + re.sub(r"(?i)\b(?:api|https?|tls)\b", lambda name: name[0].upper(), title.capitalize())
+
+
+def flags_page(node: Help) -> list[str]:
+    introduction = (
+        f"These are the flags of [`{NODE_COMMAND}`](cli.md#vikdb-run). They take one dash or two, and can also be set "
+        "in the environment (`VIKDB_FLAG_NODE_ID=node1`) or in a `-config` file (`node-id = node1`).")
+    blocks = ["# Node flags", NOTICE, paragraph(introduction), *discussion_blocks(node.discussion)]
+    for title, entries in node.sections.items():
+        if entries:
+            blocks += [heading(title), table(["flag", "default", "meaning"], [flag_row(entry) for entry in entries])]
+    return blocks
+
+
+def pages(programs: Path) -> dict[str, list[str]]:
+    vikdb = read_with_subcommands(programs, "vikdb")
+    benchmarks = [page for command in BENCHMARKS for page in read_with_subcommands(programs, command)]
+    node = next(page for page in vikdb if page.command == NODE_COMMAND)
+    return {"docs/cli.md": commands_page(vikdb, benchmarks), "docs/flags.md": flags_page(node)}
 
 
 if __name__ == "__main__":
-    main()
+    main(__doc__, pages)

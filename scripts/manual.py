@@ -43,7 +43,7 @@ def main():
     print(".SH OPTIONS")
     if default is not tool:
         print_text(default.get("discussion", default["abstract"]))
-    print_arguments(arguments(default))
+    print_groups(arguments(default))
     if commands:
         print_commands(name, commands)
     sys.stdout.write((Path(__file__).parent.parent / "deploy" / "man" / f"{name}.roff").read_text())
@@ -109,6 +109,14 @@ def usage(command):
             dots = " ..." if argument["isRepeating"] else ""
             words.append(f'.RI [ {value} "]{dots}"' if argument["isOptional"] else f'.IR {value} "{dots}"')
     return "\n".join(words)
+
+
+def print_groups(list):
+    """Prints arguments under the headings that the help has; those without one come first."""
+    print_arguments([argument for argument in list if "sectionTitle" not in argument])
+    for title in dict.fromkeys(argument["sectionTitle"] for argument in list if "sectionTitle" in argument):
+        print(f'.SS "{escaped(title)}"')
+        print_arguments([argument for argument in list if argument.get("sectionTitle") == title])
 
 
 def print_arguments(list):

@@ -5,19 +5,19 @@ export SWIFT ?= swift
 export VIKDB_PINNED = 1
 
 .PHONY: build run test suite lint api-check etcd-check archive-check monitoring-check ui-check dist deb deb-check \
-	install-check compat-check upgrade-check soak coverage sanitize bench docs format clean
+	install-check compat-check upgrade-check simulation-check soak coverage sanitize bench docs format clean
 
 build:
 	@scripts/prerequisites.sh build
-	$(SWIFT) build -c release --product vikdb
-	$(SWIFT) build -c release --product vikbench
+	scripts/swift-build.sh --product vikdb
+	scripts/swift-build.sh --product vikbench
 	@scripts/link-binaries.sh
 
 # Builds `vikdb` alone, which saves a first start most of a minute. VIKDB_PORT=9080 takes the six ports from there on.
 run:
 	@scripts/run-cluster.sh --check
 	@scripts/prerequisites.sh run
-	$(SWIFT) build -c release --product vikdb
+	scripts/swift-build.sh --product vikdb
 	@scripts/link-binaries.sh
 	@scripts/run-cluster.sh
 
@@ -27,12 +27,14 @@ test:
 	@scripts/lint.sh
 	@scripts/test.sh
 	@scripts/cli-reference.py --check
+	@scripts/metrics-reference.py --check
+	@scripts/python-client-test.sh
 
 # The edit loop: rebuilds in debug mode, and runs the tests that match. make suite NAME=GatewayRangeTests
 suite:
 	@test -n "$(NAME)" || { echo "Name a suite or a test, as in make suite NAME=GatewayRangeTests" >&2; exit 2; }
 	@scripts/prerequisites.sh test
-	$(SWIFT) test --disable-xctest --no-parallel --filter '$(NAME)'
+	$(SWIFT) test --no-color-diagnostics --disable-xctest --no-parallel --filter '$(NAME)'
 
 # Format, layers, references, long lines, scripts and the page's code; part of `make test`.
 lint:
@@ -79,10 +81,11 @@ deb-check:
 	@scripts/prerequisites.sh deb-check
 	@scripts/deb-check.sh
 
-# Starts clusters from programs installed outside the checkout, and runs the first page of VikClient's documentation.
+# Starts clusters from programs installed outside the checkout, and runs the examples of both clients as installed.
+# PART=programs or PART=dependency runs one half.
 install-check: build
 	@scripts/prerequisites.sh install-check
-	@scripts/install-check.sh
+	@scripts/install-check.sh $(PART)
 
 # Whether programs written for the last release of VikClient still compile. Needs the git history.
 compat-check:
@@ -94,11 +97,17 @@ upgrade-check:
 	@scripts/prerequisites.sh test
 	@scripts/upgrade-check.sh $(COMMIT)
 
+# The simulator on all its fixed seeds, of which `make test` runs a sample.
+simulation-check:
+	@scripts/prerequisites.sh build
+	exec env VIK_SIM_SEEDS=400 VIK_TEST_SECONDS=3600 scripts/test.sh --only RandomSeedsTests
+
 # The simulator on fresh seeds: make soak MINUTES=30. SEED=n replays one with its trace.
 MINUTES ?= 30
 soak:
 	@scripts/prerequisites.sh build
-	$(SWIFT) run -c release VikSoak $(if $(SEED),--replay $(SEED),--minutes $(MINUTES))
+	scripts/swift-build.sh --product VikSoak
+	.build/release/VikSoak $(if $(SEED),--replay $(SEED),--minutes $(MINUTES))
 
 coverage:
 	@scripts/prerequisites.sh test
@@ -123,4 +132,5 @@ format:
 # Keeps the data of `make run`; remove ./data by hand.
 clean:
 	rm -rf .build .build-coverage .build-thread .build-address .build-docs .build-api .build-upgrade \
-		.build-python .build-etcd .build-archive .build-dist dist vikdb vikbench
+		.build-python .build-python-client .build-etcd .build-archive .build-dist \
+		dist vikdb vikbench

@@ -17,8 +17,9 @@ let imports: [SwiftSetting] = [.enableUpcomingFeature("MemberImportVisibility", 
 let warnings: [SwiftSetting] = warningsAreErrors ? [.treatAllWarnings(as: .error)] : []
 let strict = language + imports + warnings
 
-/// The tests' own code is built without optimisation, which takes minutes off a build; what they test is optimised.
-let tests: [SwiftSetting] = strict + [.unsafeFlags(["-Onone"])]
+/// In a release build, the tests' own code gets no optimisation and no debug information, which saves minutes. What
+/// they test is optimised.
+let tests: [SwiftSetting] = strict + [.unsafeFlags(["-Onone", "-gnone"], .when(configuration: .release))]
 
 func github(_ repository: String, tested version: Version) -> Package.Dependency {
     let url = "https://github.com/\(repository).git"

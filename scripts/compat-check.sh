@@ -8,7 +8,7 @@ cd "$(dirname "$0")/.."
 
 readonly swift=${SWIFT:-swift}
 earlier=$(scripts/earlier-build.sh "$@")
-"$swift" build -c release --product vikdb
+scripts/swift-build.sh --product vikdb
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 scripts/client-api.sh "$work/VikClient.json"

@@ -8,7 +8,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-readonly swift=${SWIFT:-swift} last_release=7bc772f
+readonly last_release=7bc772f
 if ! commit=$(git rev-parse --quiet --verify "${1:-$last_release}^{commit}"); then
     echo "The commit ${1:-$last_release} is not in this repository; in a shallow clone, run git fetch --unshallow" >&2
     exit 1
@@ -19,8 +19,10 @@ if [ ! -x "$folder/vikdb" ]; then
     rm -rf "$folder"
     mkdir -p "$folder/source"
     git archive "$commit" | tar -x -m -C "$folder/source"
+    # The checks need its behaviour, not its speed, and optimising it would take most of the time.
+    sed -i '/^let strict = /s/$/ + [.unsafeFlags(["-Onone", "-gnone"])]/' "$folder/source/Package.swift"
     # A cached build plan could be this checkout's, and the checks would then compare it with itself.
-    "$swift" build -c release --product vikdb --package-path "$folder/source" --scratch-path .build \
+    scripts/swift-build.sh --product vikdb --package-path "$folder/source" --scratch-path .build \
         --disable-build-manifest-caching >&2
     [ ! -d "$folder/source/Sources/VikClient" ] || scripts/client-api.sh "$folder/VikClient.json"
     mv .build/release/vikdb "$folder/vikdb"

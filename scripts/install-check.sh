@@ -1,12 +1,23 @@
 #!/usr/bin/env bash
-# Starts clusters from `swift package experimental-install`, the Debian package and a git URL. Also runs the examples on
-# the first page of VikClient's documentation, in a package that depends on this one.
-# Everything is installed into a temporary directory. Needs `make build`.
+# Tries the ways to install VikDB, in a temporary directory. It has two parts:
 #
-#     scripts/install-check.sh
+#     programs      `swift package experimental-install`, the Debian package and the Python client. Needs `make build`.
+#     dependency    a package that depends on this one: the examples on the first page of VikClient's documentation,
+#                   and `vikdb` by a git URL. It builds everything that it needs.
+#
+#     scripts/install-check.sh [PART]               default: both
 #     VIKDB_PORT=9080 scripts/install-check.sh      uses the six ports from 9080 on
 set -euo pipefail
 cd "$(dirname "$0")/.."
+
+readonly part=${1:-both}
+case $part in
+    programs | dependency | both) ;;
+    *)
+        echo "usage: scripts/install-check.sh [programs|dependency]" >&2
+        exit 2
+        ;;
+esac
 
 readonly swift=${SWIFT:-swift} page=$PWD/Sources/VikClient/VikClient.docc/VikClient.md
 export VIKDB_PORT=${VIKDB_PORT:-21280}
@@ -47,6 +58,48 @@ blocks() {
         '/^```/ { inside = $0 == fence && ++count >= first && count <= last; next } inside' "$page"
 }
 
+check_programs() {
+    step "swift package experimental-install"
+    XDG_CONFIG_HOME=$work "$swift" package --no-color-diagnostics experimental-install --product vikdb
+    start_cluster "$work/swiftpm/bin/vikdb"
+
+    step "make deb, with the programs of make build"
+    VIKDB_BINARIES=$PWD/.build/release make --no-print-directory -C "$repository" deb
+    dpkg-deb --extract "$repository"/dist/vikdb_*.deb "$work/root"
+    start_cluster "$work/root/usr/bin/vikdb"
+    stop_cluster
+
+    step "the Python client, from a wheel and by a git URL"
+    PATH=$PWD/.build/release:$PATH scripts/python-client-install-check.sh "$repository"
+}
+
+# Other packages get version ranges. The shared cache would keep a copy of the temporary repository.
+build_in_app() {
+    env -u VIKDB_PINNED "$swift" build --quiet --package-path "$app" --cache-path "$work/cache" --product "$1" \
+        --disable-index-store -debug-info-format none
+}
+
+check_dependency() {
+    step "VikClient by a path"
+    mkdir -p "$app/Sources/hello"
+    blocks swift 1 1 >"$app/Package.swift"
+    blocks swift 2 |
+        sed "s|:8080\"|:$VIKDB_PORT\"|; s|:8082\"|:$((VIKDB_PORT + 2))\"|; s|:8084\"|:$((VIKDB_PORT + 4))\"|" \
+            >"$app/Sources/hello/main.swift"
+    build_in_app hello
+    cp "$app/.build/debug/hello" "$work/hello"
+
+    step "vikdb by a git URL"
+    sed -i "s|name: \"VikDB\", path: \"../VikDB\"|url: \"file://$repository\", branch: \"main\"|" "$app/Package.swift"
+    grep -q file:// "$app/Package.swift"
+    build_in_app vikdb
+    start_cluster "$app/.build/debug/vikdb"
+
+    step "the examples of VikClient"
+    timeout 60 "$work/hello" | tee "$work/output"
+    diff <(blocks text 1) "$work/output"
+}
+
 # The working tree as a repository of its own, so that uncommitted changes are tested too.
 git init --quiet --initial-branch main "$repository"
 git ls-files -z --cached --others --exclude-standard | tar --create --null --ignore-failed-read --files-from - |
@@ -54,32 +107,6 @@ git ls-files -z --cached --others --exclude-standard | tar --create --null --ign
 git -C "$repository" add --all
 git -C "$repository" -c user.name=VikDB -c user.email=vikdb@localhost commit --quiet --no-gpg-sign --message VikDB
 
-step "swift package experimental-install"
-XDG_CONFIG_HOME=$work "$swift" package experimental-install --product vikdb
-start_cluster "$work/swiftpm/bin/vikdb"
-
-step "make deb, with the programs of make build"
-VIKDB_BINARIES=$PWD/.build/release make --no-print-directory -C "$repository" deb
-dpkg-deb --extract "$repository"/dist/vikdb_*.deb "$work/root"
-start_cluster "$work/root/usr/bin/vikdb"
-
-step "VikClient by a path"
-# Other packages get version ranges.
-unset VIKDB_PINNED
-mkdir -p "$app/Sources/hello"
-blocks swift 1 1 >"$app/Package.swift"
-blocks swift 2 | sed "s|:8080\"|:$VIKDB_PORT\"|; s|:8082\"|:$((VIKDB_PORT + 2))\"|; s|:8084\"|:$((VIKDB_PORT + 4))\"|" \
-    >"$app/Sources/hello/main.swift"
-# The shared cache would keep a copy of the temporary repository.
-build() { "$swift" build --quiet --package-path "$app" --cache-path "$work/cache" --product "$1"; }
-build hello
-timeout 60 "$app/.build/debug/hello" | tee "$work/output"
-diff <(blocks text 1) "$work/output"
-
-step "vikdb by a git URL"
-sed -i "s|name: \"VikDB\", path: \"../VikDB\"|url: \"file://$repository\", branch: \"main\"|" "$app/Package.swift"
-grep -q file:// "$app/Package.swift"
-build vikdb
-start_cluster "$app/.build/debug/vikdb"
-
-step "all installations work"
+[ "$part" = dependency ] || check_programs
+[ "$part" = programs ] || check_dependency
+step "the installations work"

@@ -3,7 +3,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-products=$("${SWIFT:-swift}" build -c release --show-bin-path)
+products=$(scripts/swift-build.sh --show-bin-path)
 for program in vikdb vikbench; do
     [ -x "$products/$program" ] || continue
     ln -sfn "${products#"$PWD/"}/$program" "$program"

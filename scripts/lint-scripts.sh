@@ -12,7 +12,8 @@ cd "$(dirname "$0")/.."
 
 readonly tools=$PWD/.build-python
 # Debian's ESLint cannot parse private class members, so Deno lints the JavaScript.
-scripts/python-tools.sh "$tools" ruff==0.17.8 mypy==2.5.0 deno==2.9.8
+# mypy needs h11 and pytest for the types that the Python client imports.
+scripts/python-tools.sh "$tools" ruff==0.17.8 mypy==2.5.0 deno==2.9.8 h11==0.16.0 pytest==9.2.0
 
 # Uses find rather than git, so that this also works in a source archive.
 list_files() {
@@ -54,8 +55,14 @@ shellcheck --format gcc "${shell[@]}" || status=1
 
 "$tools/bin/ruff" check --quiet --no-cache --output-format concise --line-length 120 --select E,F,W,B \
     "${python[@]}" || status=1
-"$tools/bin/mypy" --cache-dir "$tools/cache" --no-error-summary --follow-imports silent --disallow-untyped-defs \
-    --scripts-are-modules "${python_sources[@]}" || status=1
+MYPYPATH=clients/python/src "$tools/bin/mypy" --cache-dir "$tools/cache" --no-error-summary --follow-imports silent \
+    --disallow-untyped-defs --scripts-are-modules "${python_sources[@]}" || status=1
+
+# The Python client has stricter rules, in its pyproject.toml.
+"$tools/bin/ruff" check --quiet --no-cache --output-format concise clients/python || status=1
+"$tools/bin/ruff" format --quiet --no-cache --diff clients/python || status=1
+"$tools/bin/mypy" --cache-dir "$tools/client-cache" --no-error-summary --config-file clients/python/pyproject.toml \
+    clients/python/src || status=1
 
 DENO_DIR=$tools/deno DENO_NO_UPDATE_CHECK=1 "$tools/bin/deno" lint --quiet --compact --no-config \
     --rules-include=eqeqeq,no-eval,no-throw-literal "${javascript[@]}" || status=1

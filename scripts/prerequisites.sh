@@ -26,6 +26,8 @@ case $task in
         command -v python3 >/dev/null || packages+=(python3)
         command -v ip >/dev/null || packages+=(iproute2)
         PATH=$PATH:/usr/sbin command -v nginx >/dev/null || packages+=(nginx-light)
+        command -v jq >/dev/null || packages+=(jq)
+        command -v pkill >/dev/null || packages+=(procps)
         command -v rclone >/dev/null || packages+=(rclone)
         command -v openssl >/dev/null || packages+=(openssl)
         ;;
@@ -58,7 +60,10 @@ case $task in
         command -v dh >/dev/null || packages+=(debhelper)
         command -v lintian >/dev/null || packages+=(lintian)
         ;;
-    install-check) command -v git >/dev/null || packages+=(git) ;;
+    install-check)
+        command -v git >/dev/null || packages+=(git)
+        python3 -c 'import ensurepip, venv' 2>/dev/null || packages+=(python3-venv)
+        ;;
     deb-check)
         PATH=$PATH:/usr/sbin command -v debootstrap >/dev/null || packages+=(debootstrap)
         command -v python3 >/dev/null || packages+=(python3)

@@ -7,6 +7,7 @@ lowest priority. Suites that measure time run one by one at the end. With CI=tru
 
 import argparse
 import contextlib
+import glob
 import os
 import re
 import shutil
@@ -25,7 +26,9 @@ SUITE_BY_SUITE_MODULES = ("ProcessTests", "VikClientTests")
 # Suites that assert how long something takes, or that no election happens.
 TIMING_SUITES = re.compile(r"(Gateway(Socket|Forwarding)|HungLoop|Transport\w*|JoinClient|UnreadResponse|Watch)Tests")
 # The slowest suites start first, so that none is left running alone.
-SLOW_SUITES = re.compile(r"SwiftClient|Membership|SnapshotCatchUp|Coordination|Recipe|LockCommand")
+SLOW_SUITES = re.compile(
+    r"ContinuousBackup|SnapshotCatchUp|Recipe|Membership|SwiftClient|BackupAndRecovery|StorageBenchmark|Lock|Undo"
+)
 SUMMARY = re.compile(r"^.{0,4}Test run with ([1-9]\d*) test", re.MULTILINE)
 SKIPPED = re.compile(r"^.{0,4}(?:Test|Suite) .* skipped[:.].*$", re.MULTILINE)
 
@@ -119,10 +122,19 @@ def has_ended(run: Running) -> bool:
     return pid != 0
 
 
+def remove_network(pid: int) -> None:
+    """Removes the devices and namespaces of NetworkNamespaces.swift that a killed test process has left."""
+    for path in glob.glob(f"/sys/class/net/vk{pid}[a-z]*"):
+        subprocess.run(["ip", "link", "delete", os.path.basename(path)], check=False)
+    for path in glob.glob(f"/run/netns/vk{pid}[a-z]*"):
+        subprocess.run(["ip", "netns", "delete", os.path.basename(path)], check=False)
+
+
 def end(run: Running) -> None:
     with contextlib.suppress(ProcessLookupError):
         os.killpg(run.process.pid, signal.SIGKILL)
     run.process.wait()
+    remove_network(run.process.pid)
     shutil.rmtree(run.directory, ignore_errors=True)
 
 
@@ -186,7 +198,7 @@ def main() -> int:
     parser.add_argument("--skip", default="^$", metavar="REGEX", help="leave out the suites that match")
     parser.add_argument("--verbose", action="store_true", help="also print the output of jobs that pass")
     options = parser.parse_args()
-    limit = max(1, int(os.environ.get("VIK_TEST_JOBS", min(8, 2 * len(os.sched_getaffinity(0))))))
+    limit = max(1, int(os.environ.get("VIK_TEST_JOBS", min(8, 3 * len(os.sched_getaffinity(0))))))
     seconds = float(os.environ.get("VIK_TEST_SECONDS", 1800))
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(130))
     signal.signal(signal.SIGINT, lambda *_: sys.exit(130))

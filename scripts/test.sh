@@ -2,23 +2,26 @@
 # Builds everything and runs the tests with scripts/run-tests.py, except those of scripts/upgrade-check.sh.
 #
 #     VIK_SEED=… scripts/test.sh      replays the random tests with a seed that an earlier run printed
+#     scripts/test.sh --only REGEX    runs the suites that match
 #     VIK_TEST_JOBS=1 scripts/test.sh runs one suite with real nodes at a time
 #     scripts/test.sh --in-process BUILD-FOLDER [BUILD-FLAG…]
 #                                     leaves out the tests with real nodes, and builds in a folder of its own
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-swift=${SWIFT:-swift}
 folder=()
 selection=(--skip /UpgradeTests)
 if [ "${1:-}" = --in-process ]; then
     folder=(--scratch-path "$2")
     selection=(--skip ProcessTests --verbose)
     shift 2
+elif [ "${1:-}" = --only ]; then
+    selection+=(--only "$2")
+    shift 2
 fi
 if [ -n "${VIK_SEED:-}" ]; then selection+=(--verbose); fi
 
 # `swift test` would rebuild everything with testable imports. The tests need none, because they have `package` access.
-"$swift" build -c release "${folder[@]}" --build-tests "$@"
-products=$("$swift" build -c release "${folder[@]}" --show-bin-path)
+scripts/swift-build.sh "${folder[@]}" --build-tests "$@"
+products=$(scripts/swift-build.sh "${folder[@]}" --show-bin-path)
 exec scripts/run-tests.py "$products/VikDBPackageTests.xctest" "${selection[@]}"

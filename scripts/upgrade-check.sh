@@ -6,5 +6,5 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 
 earlier=$(scripts/earlier-build.sh "$@")
-"${SWIFT:-swift}" build -c release --build-tests
+scripts/swift-build.sh --build-tests
 VIK_OLD_VIKDB=$earlier/vikdb scripts/run-tests.py .build/release/VikDBPackageTests.xctest --only /UpgradeTests

@@ -84,7 +84,7 @@ def wait_until_serving(cluster):
         except OSError:
             return False
 
-    wait_for("the start of the cluster", lambda: all(map(serves, cluster.nodes)), 60)
+    cluster.wait_for("the start of the cluster", lambda: all(map(serves, cluster.nodes)), 60)
     return cluster.wait_for_leader()
 
 

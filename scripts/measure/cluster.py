@@ -14,19 +14,29 @@ import time
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 
 
-def wait_for(what, condition, seconds=600):
+# The sockets that hold the ports of free_port().
+reservations = []
+
+
+def wait_for(what, condition, seconds=600, explain=lambda: ""):
     deadline = time.monotonic() + seconds
     while not (found := condition()):
         if time.monotonic() > deadline:
-            sys.exit(f"{what} did not happen in {seconds} s")
+            sys.exit(f"{what} did not happen in {seconds} s{explain()}")
         time.sleep(0.05)
     return found
 
 
 def free_port():
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        return probe.getsockname()[1]
+    """A port that the kernel assigns to no other socket until this script ends.
+
+    Its socket stays bound but never listens, so a server that sets SO_REUSEADDR can use the port.
+    """
+    reservation = socket.socket()
+    reservation.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+    reservation.bind(("127.0.0.1", 0))
+    reservations.append(reservation)
+    return reservation.getsockname()[1]
 
 
 def end_at_signals():
@@ -99,6 +109,16 @@ class Node:
         with open(self.log_path) as log:
             return next((line for line in log if text in line), None)
 
+    def report(self):
+        """The state of the process and the end of its log."""
+        if self.process is None:
+            return f"{self.label} is stopped"
+        status = self.process.poll()
+        state = "is running" if status is None else f"has exited with status {status}"
+        with open(self.log_path, errors="replace") as log:
+            last_lines = log.readlines()[-20:]
+        return f"{self.label} {state}: {' '.join(self.process.args)}\n{''.join(last_lines)}"
+
     @property
     def high_water(self):
         with open(f"/proc/{self.process.pid}/status") as status:
@@ -132,8 +152,12 @@ class Cluster:
     def start(self, node):
         node.start(self.nodes, self.flags)
 
+    def wait_for(self, what, condition, seconds):
+        """On a timeout it shows the nodes' logs, which are about to be removed."""
+        return wait_for(what, condition, seconds, lambda: "".join(f"\n{node.report()}" for node in self.nodes))
+
     def wait_for_leader(self):
-        return wait_for("an election", lambda: next((node for node in self.nodes if node.is_leader), None), 30)
+        return self.wait_for("an election", lambda: next((node for node in self.nodes if node.is_leader), None), 30)
 
     @property
     def urls(self):

@@ -214,6 +214,45 @@ extension ProcessTests {
             #expect(try shell.run("find archive -name '*.partial'").output == "")
         }
 
+        @Test func duplicateSignalDoesNotCutAStopShort() throws {
+            let single = try SingleNode()
+            defer { extendLifetime(single) }
+            let node = single.process
+            let shell = CommandShell(single)
+            let archiver = try shell.start("archiver", Self.follow + "-timeout 60s archive")
+            defer { archiver.kill() }
+            try Self.waitUntilArchived(try Self.put("k", "1", at: node), at: node)
+            _ = try Self.put("k", "2", at: node)
+            // The archiver cannot finish while its node is frozen, so both signals find it running.
+            node.signal(SIGSTOP)
+            for _ in 0..<2 {
+                archiver.signal(SIGTERM)
+                usleep(50_000)
+            }
+            node.signal(SIGCONT)
+            #expect(try archiver.wait() == .code(0), "\(archiver.errors)")
+            #expect(try Self.export("archive", shell) == ["k": "2"])
+        }
+
+        @Test func laterSignalEndsAStopThatIsStuck() throws {
+            let single = try SingleNode()
+            defer { extendLifetime(single) }
+            let node = single.process
+            let shell = CommandShell(single)
+            let archiver = try shell.start("archiver", Self.follow + "-timeout 60s archive")
+            defer { archiver.kill() }
+            try Self.waitUntilArchived(try Self.put("k", "1", at: node), at: node)
+            node.signal(SIGSTOP)
+            defer { node.signal(SIGCONT) }
+            for _ in 0..<2 {
+                archiver.signal(SIGTERM)
+                sleep(2)
+            }
+            // Without the second signal, it would wait for 16 seconds more.
+            #expect(try archiver.wait(within: 12) == .code(1))
+            #expect(archiver.errors.contains("may lack the newest writes"), "\(archiver.errors)")
+        }
+
         @Test func fileThatCannotBeDecryptedIsCalledDamaged() throws {
             let single = try SingleNode()
             defer { extendLifetime(single) }

@@ -10,7 +10,10 @@ enum ArchiverProgram {
     private static let idlePause: TimeAmount = .milliseconds(50)
     /// How long the last entries may take to be stored.
     private static let stopLimit: TimeAmount = .seconds(20)
-    private static let isStopping: Atomic<Bool> = Atomic(false)
+    /// Signals this close together are one request to stop. `timeout` sends its signal twice, to the command and then
+    /// to its process group.
+    private static let duplicateSignalWindow: TimeAmount = .seconds(1)
+    private static let firstSignalTime: Mutex<MonotonicInstant?> = Mutex(nil)
     private static let log: ArchiverLog = ArchiverLog()
 
     static func run(from source: any ArchiveSource, to location: ArchiveLocation, options: ArchiveOptions)
@@ -63,10 +66,14 @@ enum ArchiverProgram {
             + (archiver.restorable.map { "; it reaches version \($0)" } ?? "")
     }
 
-    /// Handles a signal. The first one lets the archiver finish within ``stopLimit``, and a second ends the program.
+    /// Handles a signal. The first one lets the archiver finish within ``stopLimit``; a later one ends the program.
     private static func stop(_ archiver: Archiver, at location: ArchiveLocation) {
-        let wasStopping = isStopping.exchange(true, ordering: .relaxed)
-        if wasStopping { return fail(shortfall(of: archiver), at: location) }
+        let now = MonotonicClock.now
+        if let first = firstSignalTime.withLock({ $0 }) {
+            if now - first > duplicateSignalWindow { fail(shortfall(of: archiver), at: location) }
+            return
+        }
+        firstSignalTime.withLock { $0 = now }
         archiver.stop()
         _ = DetachedThread.run {
             sleepThread(for: stopLimit)

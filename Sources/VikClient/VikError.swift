@@ -118,7 +118,7 @@ extension VikError {
         "leader_unreachable", "outcome_unknown",
     ]
 
-    init(_ response: APIResponse, toWrite isWrite: Bool) {
+    package init(_ response: APIResponse, toWrite isWrite: Bool) {
         let outcome: Outcome = isWrite && response.leavesOutcomeOpen ? .unknown : .notApplied
         guard let rejection = response.rejection else {
             let text = String(decoding: response.body.readableBytesView.prefix(Self.quotedBytes), as: UTF8.self)

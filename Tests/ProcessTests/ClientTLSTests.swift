@@ -63,6 +63,16 @@ extension ProcessTests {
             }
         }
 
+        @Test func archiverWithAPlainEndpointIsToldToUseHTTPS() throws {
+            try Self.serving { port in
+                let shell = CommandShell(endpoints: ["http://127.0.0.1:\(port)"])
+                defer { extendLifetime(shell) }
+                let archiver = try shell.start("archiver", "exec vikdb backup -follow archive")
+                defer { archiver.kill() }
+                try poll(for: "the node's advice") { archiver.errors.contains("use https://") ? () : nil }
+            }
+        }
+
         @Test func nodeCanRequireClientCertificates() throws {
             let client = ["--cert", Certificates.path("client.pem"), "--key", Certificates.path("client.key")]
             try Self.serving(["-tls-client-ca-file", Certificates.path("authority.pem")], with: client) { port in

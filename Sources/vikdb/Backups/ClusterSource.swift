@@ -122,7 +122,7 @@ final class ClusterSource: ArchiveSource {
         guard response.status != 404 else {
             throw .cluster("a node has no continuous backup; upgrade all members to 0.5.0 or later")
         }
-        throw .cluster(response.rejection?.error ?? "the node responded with status \(response.status)")
+        throw .cluster(VikError(response, toWrite: false).message)
     }
 
     /// Runs a request of the client, and waits for its result.

@@ -122,8 +122,9 @@ extension ProcessTests {
             #expect(try shell.run("vikdb backup -list -output json \(archive)").output.contains(#""last":\#(last),"#))
             let beyond = try shell.run("vikdb restore \(archive) -at \(last + 100) -data-dir new")
             #expect(beyond.exit == .code(1) && beyond.errors.contains("-at \(last),"), "\(beyond.errors)")
-            #expect(
-                try shell.run("mkdir tmp; TMPDIR=tmp vikdb backup -verify \(archive) && rmdir tmp").exit == .code(0))
+            let verified = try shell.run("mkdir tmp; TMPDIR=tmp vikdb backup -verify \(archive) && rmdir tmp")
+            #expect(verified.exit == .code(0), "\(verified.errors)")
+            #expect(verified.output.contains("no later full backup to compare"), "\(verified.output)")
             #expect(!FileManager.default.fileExists(atPath: shell.path("x")))
             #expect(!FileManager.default.fileExists(atPath: shell.path("new")))
         }

@@ -68,9 +68,11 @@ struct ArchiveInspection {
                 throw CommandFailure("\(error)")
             }
             StandardError.writeProgress("")
+            let hadNothingToCompare = verdict.matchedBackups == 0 && verdict.problems.isEmpty
             let summary =
                 "  files read: \(catalog.files.count); "
                 + "full backups that match the replay before them: \(verdict.matchedBackups)"
+                + (hadNothingToCompare ? " (there is no later full backup to compare)" : "")
             for line in Self.text(of: catalog) + [summary] + verdict.problems.map({ "  problem: \($0)" }) {
                 try StandardOutput.write(line: line)
             }

@@ -50,6 +50,17 @@ extension ProcessTests {
             }
         }
 
+        @Test func founderThatNeverStartedHasAnUnknownName() throws {
+            let cluster = ClusterProcess()
+            defer { extendLifetime(cluster) }
+            try cluster.nodes[0].start()
+            let text = try poll(for: "a table") {
+                let text = try Self.status(cluster.nodes[0]).output
+                return text.contains("MEMBER") ? text : nil
+            }
+            #expect(text.split(separator: "\n").count { $0.hasPrefix("unknown ") } == 2, "\(text)")
+        }
+
         /// Nothing wraps and nothing scrolls, or parts of earlier tables would stay on the screen.
         private func topFits(columns: Int, _ node: NodeProcess) throws {
             let rows = 4

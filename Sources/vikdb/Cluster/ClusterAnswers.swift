@@ -53,6 +53,11 @@ extension ClusterAnswer {
     private static let silenceMs: UInt64 = 3_000
     private static let unknown = "unknown"
 
+    /// A founder has no name until another member has heard from it.
+    func name(of member: Member) -> String {
+        member.nodeId.isEmpty ? Self.unknown : LogText.escaped(member.nodeId)
+    }
+
     func role(of member: Member) -> String {
         if member.leads { return Terminal.bold("leader") }
         if member.role != "voter" { return LogText.escaped(member.role) }

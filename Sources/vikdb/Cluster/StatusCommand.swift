@@ -33,8 +33,7 @@ struct StatusCommand: RemoteCommand {
         var table = TextTable(["MEMBER", "ROLE", "LAG", "HEARD", "API", "REPLICATION"])
         for member in members.sorted() {
             table.append([
-                LogText.escaped(member.nodeId), status.role(of: member), status.lag(of: member),
-                status.contact(of: member),
+                status.name(of: member), status.role(of: member), status.lag(of: member), status.contact(of: member),
                 LogText.escaped(member.apiUrl ?? "unknown"), LogText.escaped(member.address),
             ])
         }

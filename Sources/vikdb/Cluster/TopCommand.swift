@@ -108,7 +108,7 @@ struct TopCommand: RemoteCommand {
         of member: ClusterAnswer.Member, in status: ClusterAnswer, _ now: MetricsSample?,
         since earlier: MetricsSample?
     ) -> [String] {
-        let known = [LogText.escaped(member.nodeId), status.role(of: member), status.lag(of: member)]
+        let known = [status.name(of: member), status.role(of: member), status.lag(of: member)]
         guard let now else { return known + [Terminal.red("not responding")] }
         func rate(_ metric: String) -> String {
             earlier.flatMap { now.rate(of: metric + "_count", since: $0) }.map { "\(Int($0.rounded()))" } ?? ""

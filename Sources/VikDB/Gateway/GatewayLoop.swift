@@ -60,17 +60,13 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
     /// The low bits of a request id hold the slot, and the others its generation.
     private static let slotBits = 24
     private static let renewalInterval: GatewayDuration = .seconds(1)
-    private static let reminderInterval: GatewayDuration = .minutes(1)
 
     private(set) var commonFields = CommonFields()
 
     let budget: ConnectionBudget
     private let checkInterval: GatewayDuration
-    private let logger: Logger
-    /// The leader's address that the last warning was about.
-    private var warnedAddress: String?
+    private var warnings: GatewayWarnings
     private var slowRequests: SlowRequests?
-    private var slowReaders = Reminder(first: reminderInterval, longest: 60 * reminderInterval)
     /// Every request changes its slot several times, and no access calls back into the loop.
     @exclusivity(unchecked) private var slots: [Slot] = []
     private var freeSlots: [Int] = []
@@ -107,7 +103,7 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
         authenticator = Authenticator(tokens: service.tokens, root: rootToken)
         accessLog = AccessLog(service: service, isSecure: redirect.ownAddress?.isSecure == true, logger: logger)
         self.budget = budget
-        self.logger = logger
+        warnings = GatewayWarnings(logger: logger)
         slowRequests = options.slowThreshold.map { SlowRequests(limit: $0, logger: logger) }
         timeouts = HTTPExchange.Timeouts(options)
         checkInterval = max(.tick, .milliseconds(Int(options.acknowledgementInterval.wholeMilliseconds)))
@@ -123,25 +119,12 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
     /// Whether this serves `-admin-addr`.
     var isAdmin: Bool { options.adminAccess == .everyone }
 
-    /// Logs that clients cannot be redirected to the address that the leader announces. Logs once per address.
     func warn(ofLeaderAt address: String) {
-        guard warnedAddress != address else { return }
-        warnedAddress = address
-        logger.warning(
-            """
-            clients cannot be redirected: the API address that the leader announces is none, or leads to this node; \
-            start each node with its own -advertise-addr
-            """, metadata: ["address": "\(address)"])
+        warnings.warn(ofLeaderAt: address)
     }
 
-    /// Logs that a client was disconnected for falling below ``GatewayOptions/minTransferRate``. Rate-limited.
     func warn(ofSlowReaderAt address: SocketAddress?) {
-        guard slowReaders.isDue("", at: now) else { return }
-        logger.warning(
-            """
-            disconnected a slow client that read its response at less than \(GatewayOptions.minTransferRate) bytes a \
-            second: it should read faster, or request less at a time
-            """, metadata: ["address": "\(address?.ipAddress ?? "unknown")"])
+        warnings.warn(ofSlowReaderAt: address, at: now)
     }
 
     /// Called when a response is sent. Logs the request if it was slow.

@@ -50,15 +50,18 @@ extension ProcessTests {
             }
         }
 
-        @Test func founderThatNeverStartedHasAnUnknownName() throws {
+        @Test func founderThatNeverStartedIsListedWithoutABlankName() throws {
             let cluster = ClusterProcess()
             defer { extendLifetime(cluster) }
-            try cluster.nodes[0].start()
-            let text = try poll(for: "a table") {
-                let text = try Self.status(cluster.nodes[0]).output
-                return text.contains("MEMBER") ? text : nil
+            let absent = try #require(cluster.replicationAddresses.split(separator: ",").last)
+            for node in cluster.nodes.dropLast() { try node.start(adding: ["-bootstrap-without", String(absent)]) }
+            let node = cluster.nodes[0]
+            let row = try poll(for: "the absent founder's row") {
+                try Self.status(node).output.split(separator: "\n").first { $0.hasSuffix(absent) }
             }
-            #expect(text.split(separator: "\n").count { $0.hasPrefix("unknown ") } == 2, "\(text)")
+            #expect(row.hasPrefix("unknown "), "\(row)")
+            let members = try Finished(Program.vikdb, ["members", "-endpoints", "\(node.host):\(node.apiPort)"])
+            #expect(members.output.split(separator: "\n").contains(absent), "\(members.output)")
         }
 
         /// Nothing wraps and nothing scrolls, or parts of earlier tables would stay on the screen.

@@ -8,7 +8,12 @@ import VikWire
 struct MembersCommand: RemoteCommand {
     static let configuration = CommandConfiguration(
         commandName: "members", abstract: "Lists the names of the members, one per line.",
-        discussion: "With -output json, the command prints the node's response to GET /cluster/members.")
+        discussion: """
+            A founder that has never started has no name yet. It is listed by its replication address, which vikdb \
+            remove accepts.
+
+            With -output json, the command prints the node's response to GET /cluster/members.
+            """)
 
     @OptionGroup var format: JSONFlags
 
@@ -18,7 +23,8 @@ struct MembersCommand: RemoteCommand {
         let request = APIRequest(.get, "/cluster/members")
         if format.isJSON { return try StandardOutput.write(line: String(buffer: await db.send(request))) }
         for member in try await db.send(request, for: MemberListResponse.self).members.sorted() {
-            try StandardOutput.write(line: LogText.escaped(member.nodeId))
+            let name = member.nodeId.isEmpty ? member.address : member.nodeId
+            try StandardOutput.write(line: LogText.escaped(name))
         }
     }
 }

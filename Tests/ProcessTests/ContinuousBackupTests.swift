@@ -124,7 +124,7 @@ extension ProcessTests {
             #expect(beyond.exit == .code(1) && beyond.errors.contains("-at \(last),"), "\(beyond.errors)")
             let verified = try shell.run("mkdir tmp; TMPDIR=tmp vikdb backup -verify \(archive) && rmdir tmp")
             #expect(verified.exit == .code(0), "\(verified.errors)")
-            #expect(verified.output.contains("no later full backup to compare"), "\(verified.output)")
+            #expect(verified.output.contains("no restorable period has a second one"), "\(verified.output)")
             #expect(!FileManager.default.fileExists(atPath: shell.path("x")))
             #expect(!FileManager.default.fileExists(atPath: shell.path("new")))
         }

@@ -72,7 +72,7 @@ struct ArchiveInspection {
             let summary =
                 "  files read: \(catalog.files.count); "
                 + "full backups that match the replay before them: \(verdict.matchedBackups)"
-                + (hadNothingToCompare ? " (there is no later full backup to compare)" : "")
+                + (hadNothingToCompare ? " (no restorable period has a second one to compare)" : "")
             for line in Self.text(of: catalog) + [summary] + verdict.problems.map({ "  problem: \($0)" }) {
                 try StandardOutput.write(line: line)
             }

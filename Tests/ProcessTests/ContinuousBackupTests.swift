@@ -254,6 +254,20 @@ extension ProcessTests {
             #expect(archiver.errors.contains("may lack the newest writes"), "\(archiver.errors)")
         }
 
+        @Test func anotherServersNotFoundIsNotBlamedOnAnOldVersion() throws {
+            let port = Ports.take()
+            let shell = CommandShell(endpoints: ["127.0.0.1:\(port)"])
+            defer { extendLifetime(shell) }
+            let server = try shell.start("server", "exec python3 -m http.server --bind 127.0.0.1 \(port)")
+            defer { server.kill() }
+            // The archiver does not repeat its warning for a while, so its first request must find the server.
+            try poll(for: "the server") { try shell.run("curl -s $VIKDB_ENDPOINTS").exit == .code(0) ? () : nil }
+            let archiver = try shell.start("archiver", Self.follow + "archive")
+            defer { archiver.kill() }
+            try poll(for: "a warning") { archiver.errors.contains("will retry") ? () : nil }
+            #expect(archiver.errors.contains("not a VikDB response (404)"), "\(archiver.errors)")
+        }
+
         @Test func fileThatCannotBeDecryptedIsCalledDamaged() throws {
             let single = try SingleNode()
             defer { extendLifetime(single) }

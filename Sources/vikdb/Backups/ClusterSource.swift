@@ -119,7 +119,8 @@ final class ClusterSource: ArchiveSource {
         if statuses.contains(response.status) { return response }
         // This machine may be an admin only to another node, and that one may run a newer version.
         db.moveOn()
-        guard response.status != 404 else {
+        let isFromNode = response.rejection != nil
+        if isFromNode, response.status == 404 {
             throw .cluster("a node has no continuous backup; upgrade all members to 0.5.0 or later")
         }
         throw .cluster(VikError(response, toWrite: false).message)

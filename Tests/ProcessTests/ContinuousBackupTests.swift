@@ -245,12 +245,12 @@ extension ProcessTests {
             try Self.waitUntilArchived(try Self.put("k", "1", at: node), at: node)
             node.signal(SIGSTOP)
             defer { node.signal(SIGCONT) }
-            for _ in 0..<2 {
+            // After a single signal, it would wait for 20 seconds.
+            let exit = try poll(within: 15, everyMilliseconds: 500, for: "the archiver's end") {
                 archiver.signal(SIGTERM)
-                sleep(2)
+                return archiver.ended
             }
-            // Without the second signal, it would wait for 16 seconds more.
-            #expect(try archiver.wait(within: 12) == .code(1))
+            #expect(exit == .code(1))
             #expect(archiver.errors.contains("may lack the newest writes"), "\(archiver.errors)")
         }
 

@@ -106,7 +106,12 @@ extension ProcessTests {
                 flags: ["-memtable-max-size", "65536"] + (hasAdmin ? ["-admin-addr", "127.0.0.1:\(adminPort)"] : []),
                 after: "ulimit -n \(limit)")
             defer { extendLifetime(node) }
-            let warning = node.process.log.split(separator: "\n").filter { $0.contains(" warning ") }
+            // A separate thread writes the log, and a busy disk causes warnings of its own.
+            let warning = try poll(for: "a warning about the limit; the log:\n\(node.process.log)") {
+                let lines = node.process.log.split(separator: "\n")
+                let warnings = lines.filter { $0.contains(" warning ") && $0.contains("file descriptors") }
+                return warnings.isEmpty ? nil : warnings
+            }
             #expect(warning.count == 1)
             #expect(warning.first?.contains("\(limit) file descriptors") == true, "\(node.process.log)")
             #expect(warning.first?.contains("\(room) API connections") == true)
@@ -148,14 +153,13 @@ extension ProcessTests {
             let id = try #require(node.process.processID)
             let busy = node.process.client()
             #expect(try busy.request("GET", "/livez").status == 200)
-            let open = Set(
-                try FileManager.default.contentsOfDirectory(atPath: "/proc/\(id)/fd").compactMap { Int($0) })
-            let firstFree = try #require((0...open.count).first { !open.contains($0) })
             func limitDescriptors(_ count: Int) throws {
                 let run = try Finished("/usr/bin/prlimit", ["--pid", "\(id)", "--nofile=\(count):"])
                 #expect(run.exit == .code(0), "\(run.errors)")
             }
-            try limitDescriptors(firstFree)
+            // The limit applies to the numbers of new descriptors. Only the standard streams are below this one, so a
+            // connection or file that the node closes later makes no room.
+            try limitDescriptors(3)
             // A client that cannot be accepted waits in the backlog, and costs next to nothing.
             let late = Shared<HTTPAnswer?>(nil)
             let workers = Workers(1) { _ in

@@ -23,6 +23,8 @@ import VikWire
             // On a busy machine, the short request timeout may pass before the node is ready.
             try poll(for: "a first write") { client.request("PUT", "/kv/a2V5", put)?.status == 200 ? () : nil }
             #expect(client.request("GET", "/livez")?.status == 200)
+            // The gateway lets this write in now, because it would reject one that came two seconds into the hang.
+            let writer = try Self.beginPut(bodyBytes: put.utf8.count, port: try #require(node.api.port))
 
             let sink = HoldingSink()
             defer { sink.release() }
@@ -31,7 +33,8 @@ import VikWire
             // The node has them, but replies to none.
             let reader = TestClient(port: node.api.port!)
             reader.send("GET /kv/a2V5 HTTP/1.1\r\nHost: x\r\n\r\n")
-            let unknown = client.request("PUT", "/kv/a2V5", put)
+            writer.send(put)
+            let unknown = writer.response()
             #expect(unknown?.status == 503 && unknown?.outcome == "unknown", "\(unknown?.text ?? "no answer")")
             #expect(reader.response()?.status == 503)
             // By now the hang has been detected.
@@ -47,6 +50,16 @@ import VikWire
             print("stopped a node that hangs in \(seconds) s")
             // The loop would stay blocked for ten minutes.
             #expect(seconds < hangTimeout)
+        }
+    }
+
+    /// Returns a connection on which the gateway has accepted the head of a write, and waits for the body.
+    private static func beginPut(bodyBytes: Int, port: Int) throws -> TestClient {
+        let fields = "Content-Type: application/json\r\nContent-Length: \(bodyBytes)\r\nExpect: 100-continue\r\n"
+        return try poll(for: "100 Continue") { () -> TestClient? in
+            let client = TestClient(port: port)
+            client.send("PUT /kv/a2V5 HTTP/1.1\r\nHost: \(client.authority)\r\n\(fields)\r\n")
+            return client.response()?.status == 100 ? client : nil
         }
     }
 

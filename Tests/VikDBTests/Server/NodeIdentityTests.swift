@@ -228,10 +228,14 @@ import VikWire
     private static func own(
         _ cluster: [String], port: Int = 8081, advertised: String? = nil, _ check: @escaping OwnAddress.HostCheck
     ) throws(StartError) -> String {
-        try OwnAddress.find(
+        // Each name is checked on its own thread, and one that starts late must not count as unresolvable.
+        var timeouts = OwnAddress.ResolverTimeouts()
+        timeouts.withoutMatch = .seconds(60)
+        timeouts.withMatch = .seconds(60)
+        return try OwnAddress.find(
             in: cluster.map { try! HostPort.parse($0) }, port: port,
             advertised: advertised.map { try! HostPort.parse($0) },
-            isLocal: check
+            isLocal: check, timeouts: timeouts
         ).description
     }
 

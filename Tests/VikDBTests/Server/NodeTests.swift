@@ -46,25 +46,28 @@ import VikWire
         try withTemporaryDirectory { directory in
             let nodes = try startCluster(in: directory)
             defer { for node in nodes { node.stop() } }
-            var leader: Node?
-            try wait("a leader") {
-                leader = nodes.first { $0.status.role == .leader }
-                return leader != nil
-            }
-            let replies = ReplyRecorder()
-            for requestID in 0...UInt64(writes) {
-                let before = leader!.wireBytes
-                let command = Command.put(key: [1], value: [UInt8](repeating: 7, count: valueBytes))
-                leader!.write(Proposal(.command, command), for: replies.sink.caller(requestID))
-                try wait("an answer") { replies.outcomes[requestID] != nil }
-                guard case .written? = replies.outcomes[requestID] else {
-                    throw NodeTestError(description: "the write ended as \(replies.outcomes[requestID]!)")
-                }
-                // The first one may have waited until the follower's log was known.
-                if requestID > 0 { counts.append(leader!.wireBytes - before) }
-            }
+            // The first one may wait until the follower's log is known.
+            _ = try bytesOfOneWrite(valueBytes: valueBytes, in: nodes)
+            for _ in 0..<writes { counts.append(try bytesOfOneWrite(valueBytes: valueBytes, in: nodes)) }
         }
         return counts
+    }
+
+    /// Repeats a write that an election interrupts, because a leader steps down if its follower stalls.
+    private static func bytesOfOneWrite(valueBytes: Int, in nodes: [Node]) throws -> UInt64 {
+        let command = Command.put(key: [1], value: [UInt8](repeating: 7, count: valueBytes))
+        return try poll(everyMilliseconds: 1, for: "a write at a leader") { () throws -> UInt64? in
+            guard let leader = nodes.first(where: { $0.status.role == .leader }) else { return nil }
+            let replies = ReplyRecorder()
+            let before = leader.wireBytes
+            leader.write(Proposal(.command, command), for: replies.sink.caller(1))
+            let outcome: AnyOutcome = try poll(everyMilliseconds: 1, for: "an answer") { replies.outcomes[1] }
+            switch outcome {
+            case .written: return leader.wireBytes - before
+            case .unknown(.leadershipLost), .notApplied(.notLeader), .notApplied(.noQuorum): return nil
+            default: throw NodeTestError(description: "the write ended as \(outcome)")
+            }
+        }
     }
 
     /// Two nodes whose clocks tick far more slowly than writes complete.

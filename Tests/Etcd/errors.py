@@ -15,7 +15,17 @@ import sys
 import tempfile
 import unittest
 
-from gateway import PROGRAM, ROOT_TOKEN, Client, Cluster, TokenTestCase, b64, wait_for, wait_until_serving
+from gateway import (
+    PROGRAM,
+    ROOT_TOKEN,
+    STABLE_LEADER_FLAGS,
+    Client,
+    Cluster,
+    TokenTestCase,
+    b64,
+    wait_for,
+    wait_until_serving,
+)
 
 IS_QUICK = "--quick" in sys.argv
 MIB = 1 << 20
@@ -252,7 +262,7 @@ class RefusalTests(ErrorTestCase):
 
     @classmethod
     def setUpClass(cls) -> None:
-        flags = ["-max-range-limit", str(cls.PAGE), "-max-answer-memory", "64MiB"]
+        flags = ["-max-range-limit", str(cls.PAGE), "-max-answer-memory", "64MiB", *STABLE_LEADER_FLAGS]
         cluster = cls.enterClassContext(Cluster(tempfile.gettempdir(), flags, program=PROGRAM))
         leader = wait_until_serving(cluster)
         cls.port = next(node for node in cluster.nodes if node is not leader).api

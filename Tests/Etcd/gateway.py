@@ -11,6 +11,7 @@ import sys
 import tempfile
 import threading
 import unittest
+from collections.abc import Sequence
 from typing import Any
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "scripts", "measure"))
@@ -20,10 +21,13 @@ from etcd import etcd_cluster  # noqa: E402
 
 PROGRAM = os.environ.get("VIKDB", f"{ROOT}/vikdb")
 ROOT_TOKEN = f"root.{secrets.token_hex(32)}"
+# For checks that send each request once. With the default timeout, a busy machine can cause an election, which fails
+# the writes under way with code 14.
+STABLE_LEADER_FLAGS = ("-election-timeout", "3000-4000")
 
 
 def vikdb_cluster():
-    return Cluster(tempfile.gettempdir(), program=PROGRAM)
+    return Cluster(tempfile.gettempdir(), STABLE_LEADER_FLAGS, program=PROGRAM)
 
 
 class RootedNode(Node):
@@ -39,9 +43,9 @@ class RootedNode(Node):
 class TokenCluster(Cluster):
     """Has what enforcing tokens takes: authenticated peers, and a root token."""
 
-    def __init__(self) -> None:
+    def __init__(self, flags: Sequence[str] = ()) -> None:
         super().__init__(tempfile.gettempdir(), node=RootedNode, program=PROGRAM)
-        self.flags = []
+        self.flags = list(flags)
         for name, text in (("cluster-secret", secrets.token_hex(32)), ("root-token", ROOT_TOKEN)):
             descriptor, path = tempfile.mkstemp(dir=self.directory)
             with open(descriptor, "w") as file:
@@ -96,7 +100,7 @@ class TokenTestCase(unittest.TestCase):
 
     @classmethod
     def setUpClass(cls) -> None:
-        cls.cluster = cls.enterClassContext(TokenCluster())
+        cls.cluster = cls.enterClassContext(TokenCluster(STABLE_LEADER_FLAGS))
         leader = wait_until_serving(cls.cluster)
         cls.port = next(node for node in cls.cluster.nodes if node is not leader).api
         cls.cluster.enforce()

@@ -93,12 +93,13 @@ class APISIXTests(unittest.TestCase):
         self.assertRaises(queue.Empty, watch.next, 0.5)
 
     def test_key_ends_with_its_lease(self):
-        lease = self.post("lease/grant", {"TTL": 2, "ID": 0})["ID"]
+        # The lease must outlast the next three requests, even if a sync is slow.
+        lease = self.post("lease/grant", {"TTL": 5, "ID": 0})["ID"]
         self.put("server", lease=lease)
         watch = self.watch()
-        self.assertEqual(self.post("lease/keepalive", {"ID": lease})["result"]["TTL"], "2")
+        self.assertEqual(self.post("lease/keepalive", {"ID": lease})["result"]["TTL"], "5")
         self.assertIn({"ID": lease}, self.post("lease/leases")["leases"])
-        self.assertEqual(watch.next()["result"]["events"][0]["type"], "DELETE")
+        self.assertEqual(watch.next(20)["result"]["events"][0]["type"], "DELETE")
         self.assertNotIn("TTL", self.post("lease/keepalive", {"ID": lease})["result"])
         status, response = self.client.post("kv/put", {"key": b64(self.prefix), "lease": lease})
         self.assertEqual((status, response["error"]), (404, "etcdserver: requested lease not found"))

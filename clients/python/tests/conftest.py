@@ -17,7 +17,8 @@ for name in [name for name in os.environ if name.startswith("VIKDB_")]:
 @pytest.fixture(scope="session")
 def cluster():
     """Shared by the tests that do it no harm. The others use `vikdb_cluster`."""
-    with Cluster() as cluster:
+    # A busy machine must not cause an election: some requests are sent only once, and a replay omits results.
+    with Cluster(flags=["-election-timeout", "3000-4000"]) as cluster:
         yield cluster
 
 

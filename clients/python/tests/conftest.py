@@ -30,7 +30,9 @@ def db(cluster):
 
 @pytest.fixture
 def async_db(cluster):
-    return vikdb.AsyncClient(cluster.endpoints, timeout=60)
+    client = vikdb.AsyncClient(cluster.endpoints, timeout=60)
+    yield client
+    asyncio.run(client.close())
 
 
 @pytest.fixture

@@ -5,6 +5,7 @@ import pytest
 from support import HANG_UP, PATIENCE, Reply, endpoints_from, failure, relay, success
 
 import vikdb
+from vikdb import _keeper, _recipe
 from vikdb._router import Pool
 
 
@@ -91,7 +92,10 @@ def test_a_host_name_is_resolved(cluster, key):
     assert vikdb.Client(cluster.endpoints[0].replace("127.0.0.1", "localhost"), timeout=PATIENCE).increment(key) == 1
 
 
-def test_what_a_block_learns_about_a_failed_node_spares_the_next(cluster, fake_node):
+def test_what_a_block_learns_about_a_failed_node_spares_the_next(cluster, fake_node, monkeypatch):
+    # A slow grant or revocation must not send the client back to the failed node.
+    monkeypatch.setattr(_recipe, "STEP_SILENCE", PATIENCE)
+    monkeypatch.setattr(_keeper, "REVOCATION_TIME", PATIENCE)
     failed = fake_node(HANG_UP)
     db = vikdb.Client([failed.url, cluster.leader().url], timeout=PATIENCE)
     for _ in range(3):

@@ -51,7 +51,7 @@ def test_a_rejected_put_is_retried_with_the_same_lease_and_a_warning(fake_node, 
 def test_a_new_lease_does_not_take_the_key_from_someone_else(db, key):
     registration = db.register(key, "mine", ttl=2)
     with registration:
-        lease = db.get(key).lease
+        lease = eventually(lambda: db.get(key)).lease
         db.put(key, "theirs")
         db.revoke_lease(lease)
         eventually(lambda: registration._recipe.keeper.id != lease)

@@ -25,15 +25,20 @@ extension ProcessTests {
                 defer { disk.end(at: leader) }
                 try takeovers.waitForWrite(at: others, "\(round)")
                 usleep(500_000)
-                let next = try cluster.waitForLeader(among: others)
-                #expect(leader.status()?.isLeader == false)
+                try poll(for: "\(leader.nodeName) stepping down") { leader.status()?.isLeader == false ? () : nil }
 
-                let last = try #require(next.status()?.lastIndex)
+                let last = try poll(for: "the next leader's last index") {
+                    try cluster.waitForLeader(among: others).status()?.lastIndex
+                }
                 disk.end(at: leader)
                 let start = monotonicNanoseconds()
-                _ = try poll(for: "\(leader.nodeName) following; its log:\n\(leader.log)") {
-                    let member = try next.members().first { $0.nodeId == leader.nodeName }
-                    return member?.matchIndex ?? 0 >= last ? true : nil
+                try poll(for: "\(leader.nodeName) catching up; its log:\n\(leader.log)") { () throws -> Void? in
+                    // Only a leader reports its members' progress, and any node may lead by now.
+                    let current = try cluster.waitForLeader()
+                    let status = current.status()
+                    let member = status?.members?.first { $0.nodeId == leader.nodeName }
+                    let reached = current === leader ? status?.commitIndex : member?.matchIndex
+                    return (reached ?? 0) >= last ? () : nil
                 }
                 returns.append(secondsSince(start))
                 try leader.waitUntilReady()
@@ -56,10 +61,13 @@ extension ProcessTests {
             defer { extendLifetime((cluster, disk)) }
             try cluster.start()
             for role in ["follower", "leader"] {
-                let leader = try cluster.waitForLeader()
-                let node = role == "leader" ? leader : try #require(cluster.nodes.first { $0 !== leader })
+                let node = try poll(for: "a ready \(role) without a recent stall") { () throws -> NodeProcess? in
+                    let leader = try cluster.waitForLeader()
+                    let followers = cluster.nodes.filter { $0 !== leader }
+                    let candidates: [NodeProcess] = role == "leader" ? [leader] : followers
+                    return candidates.first { $0.readiness()?.status == 200 && !Self.hasRecentStall($0) }
+                }
                 let others = cluster.nodes.filter { $0 !== node }
-                try node.waitUntilReady()
                 let warnings = Self.warnings(node)
                 disk.hang(at: node)
                 defer { disk.end(at: node) }
@@ -77,6 +85,7 @@ extension ProcessTests {
                 try takeovers.waitForWrite(at: others, role + " again")
                 disk.end(at: node)
                 try node.waitUntilReady()
+                try poll(for: "a warning; the log:\n\(node.log)") { Self.warnings(node) > warnings ? () : nil }
                 #expect(Self.warnings(node) == warnings + 1, "\(node.log)")
             }
         }
@@ -152,6 +161,12 @@ extension ProcessTests {
 
         private static func warnings(_ node: NodeProcess) -> Int {
             node.log.split(separator: "\n").count { $0.contains("a log write is stalled") }
+        }
+
+        /// Until a node has logged its recovery from a stall, it logs no other.
+        private static func hasRecentStall(_ node: NodeProcess) -> Bool {
+            let recoveries = node.log.split(separator: "\n").count { $0.contains("the log's disk has recovered") }
+            return warnings(node) > recoveries
         }
     }
 }

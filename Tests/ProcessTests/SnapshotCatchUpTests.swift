@@ -15,7 +15,9 @@ extension ProcessTests {
 
         /// Under load, a follower returns with an empty disk after the others have compacted their logs.
         @Test func wipedFollowerCatchesUpFromASnapshot() throws {
-            let cluster = ClusterProcess(flags: Self.smallLogs)
+            // Only the leader keeps the entries after a snapshot, and only for a follower that it has heard from within
+            // the election timeout.
+            let cluster = ClusterProcess(flags: Self.smallLogs + ClusterProcess.stableLeaderFlags)
             defer { extendLifetime(cluster) }
             try cluster.start()
             let load = RecordedLoad(cluster)
@@ -33,8 +35,8 @@ extension ProcessTests {
             try Self.waitForSnapshot(at: lost)
             try lost.waitUntilReady()
             print("snapshot of \(batches) batches: ready after \(milliseconds(secondsSince(start))) ms")
-            #expect(lost.log.contains("receiving a snapshot"))
-            #expect(lost.log.contains("the snapshot is installed"))
+            try lost.waitForLine("receiving a snapshot")
+            try lost.waitForLine("the snapshot is installed")
             usleep(300_000)
             try judge(try load.finish())
             #expect(try lost.metric(Self.installed) == 1, "a snapshot brings a node far enough for the log to go on")
@@ -189,7 +191,13 @@ extension ProcessTests {
                 return sizes.allSatisfy { $0 <= bound } ? sizes : nil
             }
             print("log: \(filling.writtenBytes) bytes written, at most \(largest) on disk, at the end \(sizes)")
-            for node in cluster.nodes { #expect(try #require(node.status()?.firstIndex) > 2_000, "\(node.nodeName)") }
+            // The paused node's log is small even before it has caught up.
+            for node in cluster.nodes {
+                try poll(for: "a log that begins after entry 2000 at \(node.nodeName)") { () -> Void? in
+                    let firstIndex = node.status()?.firstIndex ?? 0
+                    return firstIndex > 2_000 ? () : nil
+                }
+            }
             try cluster.expectEqual(filling.contents)
         }
 

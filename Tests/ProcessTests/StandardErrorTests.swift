@@ -24,6 +24,15 @@ extension ProcessTests {
             other.kill()
 
             let client = node.client()
+            // A slow sync or an election causes 503 for a moment. A loop that waits for the pipe would never recover.
+            func get(_ path: String) throws -> HTTPAnswer {
+                var last = ""
+                return try poll(for: "\(path): \(last)") { () throws -> HTTPAnswer? in
+                    let answer = try client.request("GET", path)
+                    last = answer.text
+                    return answer.status == 503 ? nil : answer
+                }
+            }
             let start = monotonicNanoseconds()
             var rounds = 0
             // Run for longer than the timeouts for a stale status and a silent node.
@@ -32,10 +41,10 @@ extension ProcessTests {
                 usleep(10_000)
                 let body = #"{"value":"\#("value\(rounds)".base64)"}"#
                 try cluster.putAtLeader("/kv/\("key".pathKey)", body: body)
-                let answer = try client.request("GET", "/kv/\("key".pathKey)")
+                let answer = try get("/kv/\("key".pathKey)")
                 #expect(try answer.json().value == "value\(rounds)".base64, "\(answer.text)")
                 for probe in ["/livez", "/readyz", "/health"] {
-                    let answer = try client.request("GET", probe)
+                    let answer = try get(probe)
                     #expect(answer.status == 200, "\(probe): \(answer.text)")
                 }
             }

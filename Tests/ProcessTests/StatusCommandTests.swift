@@ -23,10 +23,13 @@ extension ProcessTests {
             for columns in [60, 80, 200] { try topFits(columns: columns, others[0]) }
 
             // The next leader has never heard from the dead node, so it cannot know its lag.
+            try cluster.moveOffice(to: first)
             others[0].kill()
-            #expect(
-                try others[1].client().request("POST", "/cluster/leader?forward=true").status == 200)
-            let text = try poll(for: "another leader") {
+            let text = try poll(for: "another leader") { () throws -> String? in
+                // A transfer fails if it takes longer than the shortest election timeout.
+                if others[1].status()?.isLeader == false {
+                    _ = try others[1].administer("POST", "leader?forward=true")
+                }
                 let text = try Self.status(others[1]).output
                 return Self.row(of: others[1], in: text).contains("leader")
                     && Self.row(of: others[0], in: text).contains("over ") ? text : nil

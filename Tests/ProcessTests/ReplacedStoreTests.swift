@@ -61,11 +61,11 @@ extension ProcessTests {
             var good = 0
             var bad = [String]()
             let start = monotonicNanoseconds()
-            while secondsSince(start) < seconds {
+            repeat {
                 let answer = try client.request("PUT", "/kv/\("load".pathKey)", body: #"{"value":"eA=="}"#)
                 if answer.status == 200 { good += 1 } else { bad.append("\(answer.status) \(answer.text)") }
                 usleep(5_000)
-            }
+            } while secondsSince(start) < seconds
             return (good, bad)
         }
 
@@ -78,6 +78,12 @@ extension ProcessTests {
                 return readiness?.status == 503 && readiness!.text.contains("other directories are on record")
                     ? true : nil
             }
+        }
+
+        private static func hasAcknowledgedEverything(_ node: NodeProcess, to leader: NodeProcess) -> Bool {
+            let status = leader.status()
+            let match = status?.members?.first { $0.nodeId == node.nodeName }?.matchIndex
+            return match != nil && match == status?.lastIndex
         }
 
         /// The old machine and its replacement take turns under the same name and address. Neither the recorded store
@@ -176,9 +182,7 @@ extension ProcessTests {
             try filling.write(1, keys: 20)
             // Only acknowledged entries count as lost.
             _ = try poll(for: "its acknowledgement of all of it") {
-                let status = leader.status()
-                let match = status?.members?.first { $0.nodeId == node.nodeName }?.matchIndex
-                return match == status?.lastIndex && match != nil ? true : nil
+                Self.hasAcknowledgedEverything(node, to: leader) ? true : nil
             }
             node.signal(SIGTERM)
             #expect(try node.waitForExit() == .code(0))
@@ -218,7 +222,10 @@ extension ProcessTests {
             try restored.start()
             try restored.waitUntilReady()
             // Write in a term that the third node has seen, so that the next leader's term is higher.
-            try cluster.moveOffice(to: restored)
+            try poll(for: "the third node's acknowledgement in the new term") { () throws -> Void? in
+                try cluster.moveOffice(to: restored)
+                return Self.hasAcknowledgedEverything(third, to: restored) ? () : nil
+            }
             for one in cluster.nodes { try one.waitUntilReady() }
             third.kill()
             // Only `holder` and `restored` get this write.

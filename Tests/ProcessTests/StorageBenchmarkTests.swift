@@ -166,7 +166,7 @@ extension ProcessTests {
                 "fillrandom,readseq,readrandom",
                 [
                     "--num", "20000", "--value-size", "10000", "--memtable-size", "4000000", "--cache-size", "1000000",
-                    "--dir", directory.path,
+                    "--dir", directory.path, "--seed", "7",
                 ], in: directory.path)
             let written = try #require(figures[0].writeAmplification)
             let size = try #require(figures[0].spaceAmplification)

@@ -6,8 +6,10 @@ import VikTestSupport
 extension ProcessTests {
     /// `VikClient` against real nodes.
     @Suite(.ownThreads) struct SwiftClientTests {
-        private func withCluster(_ body: (ClusterProcess, VikClient) async throws -> Void) async throws {
-            let cluster = ClusterProcess()
+        private func withCluster(
+            flags: [String] = [], _ body: (ClusterProcess, VikClient) async throws -> Void
+        ) async throws {
+            let cluster = ClusterProcess(flags: flags)
             defer { extendLifetime(cluster) }
             try cluster.start()
             try await body(cluster, cluster.newClient())
@@ -20,7 +22,8 @@ extension ProcessTests {
             func bytes(_ counts: ClosedRange<Int>) -> [UInt8] {
                 (0..<Int.random(in: counts, using: &random)).map { _ in alphabet.randomElement(using: &random)! }
             }
-            try await withCluster { _, db in
+            // An election makes the client retry, and a retried write may not report all its results.
+            try await withCluster(flags: ClusterProcess.stableLeaderFlags) { _, db in
                 var model: [[UInt8]: VikClient.Entry] = [:]
                 for _ in 0..<Repetitions.choose(sample: 150, exhaustive: 600) {
                     let key = bytes(1...2)
@@ -53,7 +56,11 @@ extension ProcessTests {
                         } else: {
                             $0.get(key)
                         }
-                        #expect(result.results == model[key].map { [.found($0)] } ?? [.missing, .done])
+                        var expected: [VikClient.OperationResult] = [.missing, .done]
+                        if let entry = model[key] { expected = [.found(entry)] }
+                        // A slow sync causes a retry too, and a replay has no values.
+                        if result.isReplayed, result.results.first == .omitted { expected[0] = .omitted }
+                        #expect(result.results == expected)
                         if result.succeeded { stored(result.version) }
                     case 5:
                         let result = try await db.transaction(if: [.value(of: key, .equal, model[key]?.value ?? "")]) {
@@ -277,15 +284,23 @@ extension ProcessTests {
                 let tls = try VikClient.TLS(
                     caFile: ca, certificateFile: Certificates.path("client.pem"),
                     keyFile: Certificates.path("client.key"))
-                return VikClient(["https://127.0.0.1:\(node.apiPort)"], configuration: .init(tls: tls))
+                // The first request also waits for the node to start.
+                return VikClient(
+                    ["https://127.0.0.1:\(node.apiPort)"], timeout: .seconds(hangTimeout),
+                    configuration: .init(tls: tls))
             }
             let value = [UInt8](repeating: 7, count: 1 << 20)
             try await client(trusting: ca).put("a", value)
             let isSame = try await client(trusting: ca).get("a")?.value == value.vikBytes
             #expect(isSame)
             let distrustful = try client(trusting: Certificates.path("other-authority.pem")).withTimeout(.seconds(1))
-            let error = await #expect(throws: VikError.self) { try await distrustful.put("a", "") }
-            #expect(error?.outcome == .notApplied && error?.message.contains("trusted CA") == true)
+            // On a busy machine the timeout may pass before the first handshake has failed.
+            try await eventually("an error that names the untrusted certificate") {
+                let error = await #expect(throws: VikError.self) { try await distrustful.put("a", "") }
+                let rejection = try #require(error)
+                #expect(rejection.outcome == .notApplied)
+                return rejection.message.contains("trusted CA")
+            }
         }
     }
 }

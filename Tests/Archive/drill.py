@@ -38,12 +38,21 @@ class Drill(unittest.TestCase):
     def setUp(self) -> None:
         self.cluster = self.enterContext(Cluster(tempfile.gettempdir(), count=1, program=PROGRAM))
         self.node = self.cluster.wait_for_leader()
+        self.cluster.wait_for("the start of the node", self.is_ready, PATIENCE_SECONDS)
         self.environment = clean_environment(self.cluster.directory)
         self.archivers: list[Archiver] = []
         self.written: dict[str, int] = {}
         self.version = 0
 
     # The node
+
+    def is_ready(self) -> bool:
+        """A standalone node reports its status before it has synced its vote and can take a write."""
+        try:
+            self.node.request("GET", "/readyz")
+            return True
+        except (OSError, ValueError):
+            return False
 
     def write(self, size: int = 100) -> None:
         key = f"key{len(self.written)}"

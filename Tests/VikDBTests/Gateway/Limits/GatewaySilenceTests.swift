@@ -18,26 +18,40 @@ import VikWire
         return status
     }
 
+    /// The response while the status is `milliseconds` old, or less than a second older. The gateway reads the real
+    /// clock, so a request that took longer than that is sent again, whatever its response was.
+    private static func response(
+        _ gateway: EmbeddedGateway, _ method: String, _ target: String, _ body: String? = nil,
+        status: NodeStatus = ScriptedService.leader, age milliseconds: UInt64
+    ) throws -> HTTPAnswer {
+        let client = try gateway.client()
+        return try poll(for: "a request without a stall") { () throws -> HTTPAnswer? in
+            let start = ContinuousClock.now
+            gateway.service.status = aged(status, milliseconds: milliseconds)
+            let answer = try #require(client.request(method, target, body))
+            let elapsed = ContinuousClock.now - start
+            return elapsed < Duration.milliseconds(900) ? answer : nil
+        }
+    }
+
     @Test func hungNodeFailsReadinessAndThenLiveness() throws {
         try EmbeddedGateway.run { gateway in
-            let client = try gateway.client()
-            gateway.service.status = Self.aged(ScriptedService.leader, milliseconds: 10)
-            #expect(client.request("GET", "/livez")?.status == 200)
-            #expect(client.request("GET", "/readyz")?.status == 200)
-            #expect(client.request("GET", "/health")?.status == 200)
+            for target in ["/livez", "/readyz", "/health"] {
+                let fresh = try Self.response(gateway, "GET", target, age: 10)
+                #expect(fresh.status == 200, "\(target)")
+            }
 
-            gateway.service.status = Self.aged(ScriptedService.leader, milliseconds: 3_000)
-            #expect(client.request("GET", "/livez")?.status == 200)
-            let ready = try #require(client.request("GET", "/readyz"))
+            let stillLive = try Self.response(gateway, "GET", "/livez", age: 3_000)
+            #expect(stillLive.status == 200)
+            let ready = try Self.response(gateway, "GET", "/readyz", age: 3_000)
             #expect(ready.status == 503, "\(ready.text)")
             #expect(ready.text.hasPrefix("failed running: the node hangs"), "\(ready.text)")
-            let health = try #require(client.request("GET", "/health"))
+            let health = try Self.response(gateway, "GET", "/health", age: 3_000)
             #expect(health.status == 503)
             #expect(health.json["status"] as? String == "unhealthy")
             #expect((health.json["error"] as? String)?.contains("has not run for 3 s") == true)
 
-            gateway.service.status = Self.aged(ScriptedService.leader, milliseconds: 6_000)
-            let live = try #require(client.request("GET", "/livez"))
+            let live = try Self.response(gateway, "GET", "/livez", age: 6_000)
             #expect(live.status == 503)
             #expect(live.text == "failed running: the node hangs: its loop has not run for 6 s\n")
         }
@@ -45,22 +59,19 @@ import VikWire
 
     @Test func hungNodeReportsNoLeader() throws {
         try EmbeddedGateway.run { gateway in
-            let client = try gateway.client()
-            gateway.service.status = Self.aged(ScriptedService.leader, milliseconds: 0)
-            let fresh = try #require(client.request("GET", "/cluster/status")).json
+            let fresh = try Self.response(gateway, "GET", "/cluster/status", age: 0).json
             #expect(fresh["is_leader"] as? Bool == true)
             #expect(fresh["stale"] == nil)
-            gateway.service.status = Self.aged(ScriptedService.leader, milliseconds: 3_000)
-            let stale = try #require(client.request("GET", "/cluster/status"))
+            let stale = try Self.response(gateway, "GET", "/cluster/status", age: 3_000)
             #expect(stale.status == 200)
             #expect(stale.json["is_leader"] as? Bool == false)
             #expect(stale.json["stale"] as? Bool == true)
             #expect(stale.json["role"] as? String == "unknown")
             #expect(stale.text.contains(#""leader_id":null,"leader_address":null"#))
-            let members = try #require(client.request("GET", "/cluster/members")).text
+            let members = try Self.response(gateway, "GET", "/cluster/members", age: 3_000).text
             #expect(members.contains(#""leader_id":null"#))
             #expect(members.contains(#""leads":false"#))
-            let metrics = try #require(client.request("GET", "/metrics")).text
+            let metrics = try Self.response(gateway, "GET", "/metrics", age: 3_000).text
             #expect(metrics.contains("\nvikdb_is_leader 0\n"))
             #expect(metrics.contains("\nvikdb_has_leader 0\n"))
             #expect(metrics.contains(/\nvikdb_loop_silence_seconds 3\.\d+\n/))
@@ -71,17 +82,15 @@ import VikWire
     @Test(arguments: [ScriptedService.leader, ScriptedService.follower(of: "10.0.0.7:8080")])
     func hungNodeNeitherAcceptsNorRedirectsWrites(status: NodeStatus) throws {
         try EmbeddedGateway.run { gateway in
-            let client = try gateway.client()
-            gateway.service.status = Self.aged(status, milliseconds: 3_000)
-            let put = try #require(client.request("PUT", "/kv/a2V5", #"{"value":"eA=="}"#))
+            let body = #"{"value":"eA=="}"#
+            let put = try Self.response(gateway, "PUT", "/kv/a2V5", body, status: status, age: 3_000)
             #expect(put.status == 503)
             #expect(put.outcome == "not_applied")
             #expect(put.headers["retry-after"] == "1")
             #expect(put.headers["location"] == nil)
             #expect(put.error.contains("has not run for 3 s"))
             #expect(gateway.service.writes == 0)
-            gateway.service.status = Self.aged(status, milliseconds: 100)
-            let again = try #require(client.request("PUT", "/kv/a2V5", #"{"value":"eA=="}"#))
+            let again = try Self.response(gateway, "PUT", "/kv/a2V5", body, status: status, age: 100)
             #expect(again.status == (status.role == .leader ? 200 : 307))
         }
     }

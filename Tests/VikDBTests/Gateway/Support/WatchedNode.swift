@@ -10,10 +10,13 @@ struct WatchedNode: Sendable {
     let port: Int
     let stop: @Sendable () -> Void
 
-    func client() -> TestClient { TestClient(port: port) }
+    /// Its reads wait long, because a healthy node takes 8 seconds or more to send a progress line.
+    func client(receiveBuffer: Int32? = nil) -> TestClient {
+        TestClient(host: "127.0.0.1", port: port, timeout: Int(hangTimeout), receiveBuffer: receiveBuffer)!
+    }
 
     func watch(_ query: String, headers: [String] = [], receiveBuffer: Int32? = nil) -> WatchingClient {
-        let client = TestClient(port: port, receiveBuffer: receiveBuffer)
+        let client = self.client(receiveBuffer: receiveBuffer)
         // An HTTP/1.0 client gets no chunked encoding.
         client.send("GET /kv/watch\(query) HTTP/1.0\r\n" + headers.map { "\($0)\r\n" }.joined() + "\r\n")
         return WatchingClient(client: client)

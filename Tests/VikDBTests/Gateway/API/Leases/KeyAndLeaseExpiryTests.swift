@@ -30,7 +30,8 @@ import VikTestSupport
 
     @Test func keyExpiresAfterItsTTL() throws {
         try withManualClock { node, clock in
-            let watch = node.watch("?prefix=k")
+            // No progress line may come between the two changes.
+            let watch = node.watch("?prefix=k&progress=60")
             _ = try watch.begin()
             try node.write("PUT", "/kv/a2V5", #"{"value":"MQ==","ttl":1.9}"#)
             let value = try #require(node.client().request("GET", "/kv/a2V5"))
@@ -91,7 +92,8 @@ import VikTestSupport
             let grant = try #require(node.client().request("POST", "/lease", #"{"ttl":1}"#))
             let id = try #require(grant.text.firstMatch(of: /"id":([0-9]+)/)?.1)
             #expect(grant.text == #"{"success":true,"id":\#(id),"ttl":1,"renew_in":0.333}"#)
-            let watch = node.watch("?key=lock")
+            // No progress line may come between the two changes.
+            let watch = node.watch("?key=lock&progress=60")
             _ = try watch.begin()
             try node.write("PUT", "/raw/lock?lease=\(id)", "me")
             #expect(node.client().request("GET", "/raw/lock")?.headers["vik-lease"] == "\(id)")

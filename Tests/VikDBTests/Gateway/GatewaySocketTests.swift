@@ -47,6 +47,7 @@ import VikWire
         var options = Self.impatient
         // Only the write timeout is under test. The others must outlast a stall of this machine.
         options.maxTransferPause = .seconds(30)
+        options.headerTimeout = .seconds(30)
         options.idleTimeout = .seconds(30)
         try await GatewayHarness.run(options) { gateway in
             let value = [UInt8](repeating: 9, count: 1 << 20)

@@ -67,6 +67,8 @@ import VikWire
     @Test(arguments: [1, 3]) func probesAndOperatorsGetThroughWhenAllConnectionsAreBusy(threads: Int) async throws {
         var options = Self.options(5)
         options.lingerTimeout = .seconds(20)
+        // The test may stall between connecting and sending a request.
+        options.reservedHeadTimeout = .seconds(60)
         try await GatewayHarness.run(options, threads: threads) { gateway in
             gateway.service.hold()
             // Counted across both listeners: connections that hold a slot, and evicted ones.
@@ -88,15 +90,31 @@ import VikWire
                 #expect(answer.status == (target == "/nothing" ? 404 : 503), "\(target)")
                 #expect(target == "/nothing" || answer.error.contains("(5, -max-connections)"), "\(answer.text)")
             }
-            // A silent connection is also rejected promptly.
-            let silent = gateway.client()
-            #expect(silent.response()?.status == 503)
-            #expect(silent.seesEnd())
             let operate = TestClient(port: gateway.admin.port)
             #expect(operate.request("GET", "/cluster/status")?.status == 200)
             #expect(operate.seesEnd())
             gateway.service.release()
             for client in busy { #expect(client.response()?.status == 404) }
+        }
+    }
+
+    @Test func silentConnectionIsRejectedPromptlyWhenAllConnectionsAreBusy() throws {
+        var options = Self.options(5)
+        options.lingerTimeout = .seconds(20)
+        try EmbeddedGateway.run(options) { gateway in
+            gateway.service.hold()
+            // Connections that hold a slot, and evicted ones.
+            let busyCount: Int = 5 + 64 / 4
+            for _ in 0..<busyCount {
+                let busy = try gateway.client()
+                busy.send("GET /kv/a2V5 HTTP/1.1\r\nHost: x\r\n\r\n")
+            }
+            #expect(gateway.service.heldCount == busyCount)
+            let silent = try gateway.client()
+            gateway.advance(by: options.reservedHeadTimeout + .milliseconds(300))
+            #expect(silent.response()?.status == 503)
+            #expect(silent.seesEnd())
+            gateway.service.release()
         }
     }
 

@@ -86,7 +86,7 @@ import VikWire
     /// The reply is sent once it is known. A client that disconnects earlier, or keeps sending, costs nothing.
     @Test func delayedReplyReachesOnlyAClientThatWaitsQuietly() async throws {
         try await Self.member { node in
-            node.joinDelay.withLock { $0 = .milliseconds(500) }
+            node.holdsJoinReplies.withLock { $0 = true }
             let hasty = try await RawPeer.dial(node.port)
             try await hasty.send(Self.request.frame)
             let talkative = try await RawPeer.dial(node.port)
@@ -97,7 +97,12 @@ import VikWire
             try? await talkative.send(Self.request.frame)
             try await eventually("the end") { talkative.isClosed }
             #expect(talkative.received.readableBytes == 0)
-            #expect(try await Self.ask(node.port).reply == Self.reply)
+            let port = node.port
+            let patient = Task { try await Self.ask(port) }
+            try await eventually("the third request") { node.seen.withLock { $0.joinRequests.count >= 3 } }
+            try await node.releaseJoinReplies()
+            let answer = try await patient.value
+            #expect(answer.reply == Self.reply)
             #expect(node.seen.withLock { $0.joinRequests.count } == 3)
         }
     }
@@ -132,7 +137,7 @@ import VikWire
         let port = try #require(silent.localAddress?.port)
         #expect(await Self.failure(port, within: .milliseconds(500)) == "the handshake took too long")
         try await silent.close()
-        #expect(await Self.failure(port) == "Connection refused")
+        #expect(await Self.failure(Ports.take()) == "Connection refused")
     }
 
     /// Giving the API port in `-join` produces an error that says so, with or without HTTPS.

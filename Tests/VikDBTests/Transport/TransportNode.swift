@@ -14,8 +14,8 @@ final class TransportNode: Sendable {
     let nodeName: String
     /// The reply to a joining node.
     let joinReply = Mutex<JoinReply?>(.unknown)
-    /// The delay before the reply; nil means none.
-    let joinDelay = Mutex<TimeAmount?>(nil)
+    /// Whether the replies wait for ``releaseJoinReplies()``.
+    let holdsJoinReplies = Mutex(false)
     /// The stores that the delegate rejects, and those that it considers to be on record.
     let stores = Mutex<(rejected: StoreID?, onRecord: StoreID?)>((nil, nil))
     let seen = Mutex(Seen())
@@ -59,6 +59,7 @@ final class TransportNode: Sendable {
     private final class Delegate: TransportDelegate {
         unowned let node: TransportNode
         private let local: LocalHello
+        var heldJoinAnswers: [(JoinReply?) -> Void] = []
 
         init(node: TransportNode, localHello: LocalHello) {
             self.node = node
@@ -121,8 +122,8 @@ final class TransportNode: Sendable {
 
         func joinReply(to request: JoinRequest, _ answer: @escaping (JoinReply?) -> Void) {
             node.seen.withLock { $0.joinRequests.append(request) }
-            guard let delay = node.joinDelay.withLock({ $0 }) else { return answer(node.joinReply.withLock { $0 }) }
-            node.loop.assumeIsolated().scheduleTask(in: delay) { [node] in answer(node.joinReply.withLock { $0 }) }
+            guard node.holdsJoinReplies.withLock({ $0 }) else { return answer(node.joinReply.withLock { $0 }) }
+            heldJoinAnswers.append(answer)
         }
     }
 
@@ -197,6 +198,15 @@ final class TransportNode: Sendable {
 
     func openSnapshotConnection(to member: MemberID) async throws {
         try await onLoop { $0.openSnapshotConnection(to: member) }
+    }
+
+    func releaseJoinReplies() async throws {
+        try await onLoop { [self] _ in
+            let delegate = parts.value!.delegate
+            let reply = joinReply.withLock { $0 }
+            for answer in delegate.heldJoinAnswers { answer(reply) }
+            delegate.heldJoinAnswers = []
+        }
     }
 
     func endUntrustedConnections() async throws {

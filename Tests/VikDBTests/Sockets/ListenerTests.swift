@@ -48,7 +48,9 @@ import VikTestSupport
     /// As NIO does after an unknown error.
     @Test func listenerKeepsAcceptingAfterItsChannelIsClosed() async throws {
         try await Self.running { group in
-            let listener = try Self.listener(at: [try SocketAddress(ipAddress: "127.0.0.1", port: 0)], group)
+            // The kernel could give an ephemeral port to another listener as soon as this one has closed.
+            let address = try SocketAddress(ipAddress: "127.0.0.1", port: Ports.take())
+            let listener = try Self.listener(at: [address], group)
             var channel = try await listener.start().get()
             let port = try #require(channel.localAddress?.port)
             // Waits in the backlog.

@@ -20,11 +20,13 @@ import VikWire
         try await TransportNode.running(nodes, body)
     }
 
-    private static func start(_ node: TransportNode, _ hosts: StubHosts) async throws {
+    /// - Parameter lookUpTimeout: short for tests that wait for it. In a stall, a working lookup may exceed it too.
+    private static func start(
+        _ node: TransportNode, _ hosts: StubHosts, lookUpTimeout: TimeAmount = .milliseconds(500)
+    ) async throws {
         try await node.start {
             $0.lookUp = hosts.lookUp
-            // Long enough for a working lookup's thread to finish while other tests run.
-            $0.lookUpTimeout = .milliseconds(500)
+            $0.lookUpTimeout = lookUpTimeout
         }
     }
 
@@ -44,20 +46,22 @@ import VikWire
             try await eventually("both to hang") {
                 hosts.lookUps(of: "four.test") == 1 && hosts.lookUps(of: "five.test") == 1
             }
+            func slow() -> Int { node.log.warnings.count { $0.contains("looking up its name takes too long") } }
+            try await eventually("word of the two that hang") { slow() == 4 }
             try await node.setPeers(hung + [(second.member, second.address), Self.named("three.test", third)])
             for other in [second, third] { try await other.setPeers([node]) }
             try await eventually("the links to both others") { node.seen.withLock { $0.up.count } == 4 }
-            func slow() -> Int { node.log.warnings.count { $0.contains("looking up its name takes too long") } }
-            try await eventually("word of the two that hang") { slow() == 4 }
+            // The working lookup may have been slow too.
+            let logged = slow()
             // Many attempts later.
             try await Task.sleep(for: .milliseconds(300))
             #expect(hosts.lookUps(of: "four.test") == 1 && hosts.lookUps(of: "five.test") == 1)
-            #expect(slow() == 4, "one line for each channel: \(node.log.warnings)")
+            #expect(slow() == logged, "one line for each channel: \(node.log.warnings)")
             #expect(hosts.lookUps(of: "127.0.0.1") == 0)
             // After the peer is removed and re-added, its lookup still hangs, and no second one starts.
             try await node.setPeers([second])
             try await node.setPeers(hung + [(second.member, second.address)])
-            try await eventually("word of them again") { slow() == 8 }
+            try await eventually("word of them again") { slow() == logged + 4 }
             #expect(hosts.lookUps(of: "four.test") == 1)
             // Stopped while they hang.
             let start = NIODeadline.now()
@@ -161,7 +165,7 @@ import VikWire
         let hosts = StubHosts([:])
         let node = TransportNode(1)
         try await Self.running([node], hosts) {
-            try await Self.start(node, hosts)
+            try await Self.start(node, hosts, lookUpTimeout: .seconds(60))
             try await node.setPeers([(MemberID(rawValue: 2), try HostPort(host: "two.test", port: 1))])
             try await eventually("many attempts") { hosts.lookUps(of: "two.test") >= 10 }
             #expect(node.log.warnings.count == 2, "\(node.log.warnings)")
@@ -182,10 +186,12 @@ import VikWire
             for (other, name, words) in [
                 (unknown, "unknown.test", "Name or service not known"), (hung, "hung.test", "takes too long"),
             ] {
+                // Only the lookup that hangs may time out.
+                let limit: TimeAmount = other === hung ? .milliseconds(500) : .seconds(20)
                 await #expect {
                     try await other.start(host: name) {
                         $0.lookUp = hosts.lookUp
-                        $0.ownLookUpTimeout = .milliseconds(500)
+                        $0.ownLookUpTimeout = limit
                     }
                 } throws: { "\($0)".contains(words) }
             }

@@ -20,8 +20,9 @@ import VikWire
             let third = try HostPort(host: "127.0.0.1", port: 1)
             try await nodes[0].setPeers([(nodes[1].member, nodes[1].address), (MemberID(rawValue: 3), third)])
             try await nodes[1].setPeers([nodes[0]])
+            // With a short handshake timeout, node 2 may also accept attempts that node 1 has given up.
             try await eventually("both links both ways") {
-                nodes.allSatisfy { $0.seen.withLock { $0.up.count == 2 && $0.accepted.count == 2 } }
+                nodes.allSatisfy { $0.seen.withLock { $0.up.count == 2 && $0.accepted.count >= 2 } }
             }
             try await body(nodes[0], nodes[1])
             try await checkUnharmed(nodes[0], nodes[1])

@@ -30,7 +30,8 @@ import VikDB
             var chunk = [UInt8](repeating: 0, count: 4_096)
             while found < count {
                 var wait = pollfd(fd: readEnd, events: Int16(POLLIN), revents: 0)
-                try #require(poll(&wait, 1, 10_000) == 1, "nothing came")
+                let milliseconds = Int32(starvationTimeout.nanoseconds / 1_000_000)
+                try #require(poll(&wait, 1, milliseconds) == 1, "nothing came")
                 let read = Glibc.read(readEnd, &chunk, chunk.count)
                 guard read > 0 else { break }
                 found += chunk[..<read].count { $0 == UInt8(ascii: "\n") }
@@ -63,7 +64,7 @@ import VikDB
             result.value.withLock { $0 = value }
             result.isThere.signal()
         }
-        try #require(isStarted && result.isThere.wait(atMost: .seconds(10)), "whoever writes waits for the reader")
+        try #require(isStarted && result.isThere.wait(atMost: starvationTimeout), "whoever writes waits for the reader")
         return try #require(result.value.withLock { $0 })
     }
 
@@ -96,7 +97,7 @@ import VikDB
         #expect(got.last == "\(total - kept) lost")
         writer.write(line: "afterwards")
         #expect(try pipe.lines(1) == ["afterwards"])
-        #expect(writer.drain(atMost: .seconds(10)))
+        #expect(writer.drain(atMost: starvationTimeout))
     }
 
     /// A pipe accepts only a part of a line that is larger than its buffer.
@@ -125,7 +126,7 @@ import VikDB
         }
         #expect(!isDrained)
         #expect(try pipe.lines(3) == [line, line, line])
-        #expect(writer.drain(atMost: .seconds(10)))
+        #expect(writer.drain(atMost: starvationTimeout))
         #expect(fcntl(pipe.writeEnd, F_GETFL) & O_NONBLOCK != 0)
     }
 
@@ -138,7 +139,7 @@ import VikDB
         let writer = LineWriter(descriptor: ends[1]) { "\($0) lost" }
         let isDrained = try Self.withoutWaiting {
             for number in 0..<1_000 { writer.write(line: "line \(number)") }
-            return writer.drain(atMost: .seconds(10))
+            return writer.drain(atMost: starvationTimeout)
         }
         #expect(isDrained)
     }

@@ -33,8 +33,10 @@ import VikDB
         for _ in 0..<2 {
             executor.submit(.read) {
                 arrived.add(1, ordering: .sequentiallyConsistent)
-                let deadline = time(nil) + 10
-                while arrived.load(ordering: .sequentiallyConsistent) < 2, time(nil) < deadline { sched_yield() }
+                let deadline = NIODeadline.now() + starvationTimeout
+                while arrived.load(ordering: .sequentiallyConsistent) < 2, NIODeadline.now() < deadline {
+                    usleep(1_000)
+                }
                 met.add(arrived.load(ordering: .sequentiallyConsistent), ordering: .sequentiallyConsistent)
             }
         }
@@ -46,12 +48,10 @@ import VikDB
     /// Each job submits the next one to an idle lane, so a lost wake-up would hang.
     @Test func lanesWakeEachOther() {
         let executor = ThreadExecutor()
-        let done = Atomic(false)
-        let chain = Chain(executor: executor) { done.store(true, ordering: .releasing) }
+        let done = OneTimeEvent()
+        let chain = Chain(executor: executor) { done.signal() }
         chain.hop(10_000)
-        let deadline = time(nil) + 30
-        while !done.load(ordering: .acquiring), time(nil) < deadline { sched_yield() }
-        let isDone = done.load(ordering: .acquiring)
+        let isDone = done.wait(atMost: starvationTimeout)
         #expect(isDone)
         executor.shutdown()
     }
@@ -80,7 +80,7 @@ import VikDB
         for _ in 0..<3 * limit {
             executor.submit(.disk) {
                 started.add(1, ordering: .relaxed)
-                _ = release.wait(atMost: .seconds(60))
+                _ = release.wait(atMost: starvationTimeout)
                 finished.add(1, ordering: .relaxed)
             }
         }
@@ -97,8 +97,8 @@ import VikDB
     }
 
     private func eventually(_ condition: () -> Bool) -> Bool {
-        let deadline = time(nil) + 30
-        while !condition(), time(nil) < deadline { usleep(1_000) }
+        let deadline = NIODeadline.now() + starvationTimeout
+        while !condition(), NIODeadline.now() < deadline { usleep(1_000) }
         return condition()
     }
 }

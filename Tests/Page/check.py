@@ -49,6 +49,15 @@ ROUND_TRIPS = r"""
     });
 """
 
+# Returns whether the button was there to be pressed.
+PRESS = """
+    const [selector, label] = arguments;
+    const button = [...document.querySelectorAll(selector)]
+        .find((button) => button.innerText === label && button.checkVisibility());
+    button?.click();
+    return button !== undefined;
+"""
+
 
 class Page:
     """The actions and queries that the checks perform on the page."""
@@ -57,8 +66,16 @@ class Page:
         self.browser = browser
         self.url = url
 
-    def load(self):
+    def open(self):
         self.browser.open(self.url)
+
+    def wait_for_charts(self):
+        """They appear with the second poll and move everything below them, so a click could miss until then."""
+        self.wait("#charts", "Commits")
+
+    def load(self):
+        self.open()
+        self.wait_for_charts()
 
     def text(self, selector):
         return self.browser.run("return document.querySelector(arguments[0])?.innerText ?? ''", selector)
@@ -85,12 +102,8 @@ class Page:
         wait_for(f"“{text}” in {selector}", lambda: text in self.text(selector), PATIENCE)
 
     def press(self, selector, label):
-        """Presses the button with this text."""
-        place = f"{selector} button"
-        wait_for(f"a button “{label}”", lambda: label in self.browser.run(
-            "return [...document.querySelectorAll(arguments[0])].map(button => button.innerText)", place), PATIENCE)
-        self.browser.run("[...document.querySelectorAll(arguments[0])].find(button => button.innerText === "
-                         "arguments[1]).click()", place, label)
+        """Presses the button with this text, even while it is moving."""
+        wait_for(f"a button “{label}”", lambda: self.browser.run(PRESS, f"{selector} button", label), PATIENCE)
 
     def open_key(self, name):
         self.browser.type("#prefix", name)
@@ -300,7 +313,7 @@ def tells_of_no_leader(page, cluster):
         node.stop(kill=True)
     page.wait("#verdict", "No leader")
     page.wait("#verdict", "node1 can reach 1 of 3 voters")
-    page.browser.click("#search button")
+    page.press("#search", "List")
     page.press("#list-state", "Allow stale reads")
     page.wait("#list-state", "May be out of date")
     for node in cluster.nodes[1:]:
@@ -334,7 +347,6 @@ def fits_a_phone(page, cluster, images):
     page.browser.resize(*PHONE, is_phone=True, scale=2)
     page.load()
     page.wait("#verdict", "Healthy")
-    page.wait("#charts", "Commits")
     expect(page.browser.run("return document.documentElement.scrollWidth"), 360)
     page.browser.screenshot(f"{images}/phone.png")
 
@@ -379,7 +391,6 @@ def check(options, page, cluster):
         while target:
             target = json.loads(cluster.wait_for_leader().request("DELETE", target)).get("next_path")
     page.load()
-    page.wait("#charts", "Commits")
     report(page, leases.reports_unreadable_leases, cluster)
     report(page, leases.handles_many_leases, cluster)
     for step in tokens.STEPS:

@@ -243,8 +243,9 @@ def handles_many_leases(page, cluster):
     last = grant(leader)
     expect(last - crowded > 50_000, True)
 
-    page.load()
+    page.open()
     page.browser.run(OBSERVE)
+    page.wait_for_charts()
     page.browser.type("#prefix", "config/" + ENTER)
     scroll_to(page, "#leases")
     page.wait("#lease-state", "The first 10 leases.")

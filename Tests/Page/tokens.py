@@ -61,7 +61,7 @@ def enter(page, token):
 
 
 def start_with(page, token):
-    page.load()
+    page.open()
     page.browser.run(OBSERVE)
     enter(page, token)
     page.wait("#token-name", token.split(".")[0])
@@ -88,8 +88,9 @@ def follow(page):
 
 def asks_only_under_enforce(page, cluster):
     token = create(cluster, "operator", "admin")
-    page.load()
+    page.open()
     page.browser.run(OBSERVE)
+    page.wait_for_charts()
     page.wait("#verdict", "Healthy")
     follow(page)
     expect([page.is_seen(part) for part in ("#token-form", "#token", ".if-no-admin")], [False] * 3)
@@ -111,7 +112,7 @@ def asks_only_under_enforce(page, cluster):
 
 def takes_only_a_valid_token(page, cluster):
     token = create(cluster, "typist", "admin")
-    page.load()
+    page.open()
     page.browser.run(OBSERVE)
     page.wait("#token-form:not([hidden])", "Enter an access token")
     expect(page.browser.run("return document.activeElement.type"), "password")
@@ -123,6 +124,7 @@ def takes_only_a_valid_token(page, cluster):
     expect(requests_during(page, 2.5), [])
 
     enter(page, f"  {token}\u00a0 ")
+    page.wait_for_charts()
     page.wait("#verdict", "Healthy")
     follow(page)
     page.browser.click("#new-key")
@@ -230,7 +232,7 @@ def takes_a_token_without_a_leader(page, cluster):
     for node in cluster.nodes[1:]:
         node.stop(kill=True)
     page.wait("#verdict", "No leader")
-    page.load()
+    page.open()
     enter(page, token)
     page.wait("#verdict", "node1 can reach 1 of 3 voters")
     page.press("#list-state", "Allow stale reads")

@@ -74,12 +74,18 @@ def overwrite(node, prefix, count):
 def open_dialog(page, prefix):
     page.browser.run("document.querySelector('#history').close()")
     page.browser.type("#prefix", prefix + ENTER)
-    page.browser.click("#undo")
+    # The new list moves this button when it arrives.
+    page.press("#folder-actions", "Undo…")
 
 
 def show_plan(page, point, notice="This is the plan"):
     page.browser.type("#undo-since", f"{point}{ENTER}")
     page.wait("#history-notice", notice)
+
+
+def carry_out_plan(page):
+    # The differences move this button as they are added.
+    page.press("#history", page.text("#history-action"))
 
 
 def run_case(page, node, prefix, case):
@@ -93,7 +99,7 @@ def run_case(page, node, prefix, case):
 
     write(node, prefix, case["afterPlan"])
     planned = current_index(node)
-    page.browser.click("#history-action")
+    carry_out_plan(page)
     page.wait("#history-notice", "Undid the changes")
     expect(page.count("#history-list li"), case["conflicts"])
     expect_state(node, prefix, case["undone"])
@@ -155,7 +161,7 @@ def a_rejected_undo_has_changed_nothing(page, cluster):
     open_dialog(page, "undo/rejected/")
     show_plan(page, since)
     mock(page, "kv/txn", 403, {"code": "forbidden", "error": "no right to write", "outcome": "not_applied"})
-    page.browser.click("#history-action")
+    carry_out_plan(page)
     page.wait("#history-notice", "no right to write")
     expect(page.text("#history-notice"), "Nothing was changed: no right to write.")
 
@@ -168,7 +174,7 @@ def continues_without_history(page, cluster):
     show_plan(page, since)
     failure = {"code": "outcome_unknown", "error": "the leader changed", "outcome": "unknown"}
     mock(page, "kv/txn", 503, failure, skipped=1, is_sent=True)
-    page.browser.click("#history-action")
+    carry_out_plan(page)
     page.wait("#history-notice", "may be partly done")
     node.request("DELETE", f"/history?through={current_index(node)}")
     open_dialog(page, "undo/lost/")

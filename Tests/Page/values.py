@@ -45,7 +45,6 @@ WRONG_EDITS = """
 def edit(page, node, stored, old, new):
     """Selects `old` in the editor, types `new` over it, and returns what is saved."""
     put(node, b"values/edited", stored)
-    page.load()
     page.open_key("values/edited")
     page.browser.run("""
         const field = document.querySelector('#value');
@@ -56,6 +55,8 @@ def edit(page, node, stored, old, new):
     page.browser.devtools("Input.insertText", text=new)
     page.browser.click("#save")
     page.wait("#notice", "Saved.")
+    # Otherwise the next `open_key` could take this value for the one that it waits for.
+    page.press("#editor", "Close")
     return get(node, b"values/edited")
 
 

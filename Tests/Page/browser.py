@@ -99,8 +99,16 @@ class Browser:
 
     def press(self, keys):
         """Sends keys to the focused element."""
-        active = self.command("GET", "/element/active")
-        self.command("POST", f"/element/{active[ELEMENT]}/value", {"text": keys})
+        deadline = time.monotonic() + 30
+        while True:
+            active = self.command("GET", "/element/active")
+            try:
+                self.command("POST", f"/element/{active[ELEMENT]}/value", {"text": keys})
+                return
+            except WebDriverError as error:
+                # A list that is reloaded replaces the focused row. No key has been sent in that case.
+                if "stale element" not in str(error) or time.monotonic() > deadline:
+                    raise
 
     def accept_dialog(self):
         """Waits for the dialog, which may open only after a request."""

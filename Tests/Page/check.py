@@ -105,6 +105,9 @@ class Page:
         """Presses the button with this text, even while it is moving."""
         wait_for(f"a button “{label}”", lambda: self.browser.run(PRESS, f"{selector} button", label), PATIENCE)
 
+    def wait_for_dialog_to_close(self):
+        wait_for("the end of the dialog", lambda: self.count("dialog[open]") == 0, PATIENCE)
+
     def open_key(self, name):
         self.browser.type("#prefix", name)
         self.browser.click("#go-to")
@@ -244,6 +247,7 @@ def transfers_leadership(page, cluster):
     wait_for("another leader", lambda: page.text(".member.leads h3") in ("node2", "node3"), PATIENCE)
     page.browser.click("[aria-label='Change node1']")
     page.browser.click("#change .main")
+    page.wait_for_dialog_to_close()
     wait_for("the transfer", lambda: served.is_leader and page.text(".member.leads h3") == "node1", PATIENCE)
 
 
@@ -253,6 +257,7 @@ def changes_members(page, cluster):
     page.browser.type("#add [name=address]", f"127.0.0.1:{free_port()}")
     page.browser.click("#add [value=learner]")
     page.browser.click("#add .main")
+    page.wait_for_dialog_to_close()
     page.wait("#verdict", "node4 is not responding")
     page.browser.click("[aria-label='Change node4']")
     page.browser.click("#change [value='1']")

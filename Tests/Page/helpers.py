@@ -41,6 +41,6 @@ def expect(found, expected):
 
 def eventually(find, expected):
     deadline = time.monotonic() + 30
-    while find() != expected and time.monotonic() < deadline:
+    while (found := find()) != expected and time.monotonic() < deadline:
         time.sleep(0.05)
-    expect(find(), expected)
+    expect(found, expected)

@@ -27,7 +27,7 @@ def current_index(node):
 
 def list_folder(page, prefix, summary):
     page.browser.type("#prefix", prefix + ENTER)
-    page.wait("#list-state", summary)
+    eventually(lambda: page.text("#list-state"), summary)
 
 
 def folders_have_addresses(page, cluster):
@@ -36,7 +36,7 @@ def folders_have_addresses(page, cluster):
     page.load()
     list_folder(page, "tree/", "2 folders and 1 key.")
     activate(page, "#list .folder")
-    page.wait("#list-state", "1 key.")
+    eventually(lambda: page.text("#list-state"), "1 key.")
     expect(page.texts("#breadcrumbs a"), ["All keys", "tree/", MARKUP.decode() + "/"])
     page.browser.click("#list button")
     page.wait("#version", "version")

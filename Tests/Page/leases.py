@@ -7,7 +7,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 from browser import ENTER
-from helpers import expect, path, patiently, put
+from helpers import eventually, expect, path, patiently, put
 
 MARKUP = "<img src=x onerror=alert(1)>"
 
@@ -146,8 +146,8 @@ def shows_lock_holders(page, cluster, images):
     page.wait("#lease-state", "4 leases.")
     page.wait(".lease:nth-child(3)", "Show more (2 left)")
     page.wait(".lease:nth-child(4)", "No keys.")
-    expect(page.texts(".lease li span")[:4],
-           ["nightly-backup", "db1.example.com 4127", "waiting for nightly-backup", "db2.example.com 988"])
+    eventually(lambda: page.texts(".lease li span")[:4],
+               ["nightly-backup", "db1.example.com 4127", "waiting for nightly-backup", "db2.example.com 988"])
     scroll_to(page, "#leases")
     box = page.browser.run("""
         const { x, y, width, height } = document.querySelector('#leases').getBoundingClientRect();

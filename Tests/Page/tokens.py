@@ -6,7 +6,7 @@ import secrets
 import time
 
 from browser import ENTER
-from helpers import expect, path, patiently
+from helpers import eventually, expect, path, patiently
 from leases import MARKUP, encoded, scroll_to
 
 ROOT_TOKEN = f"root.{secrets.token_hex(32)}"
@@ -77,8 +77,9 @@ def requests_during(page, seconds):
 def expect_calm(page):
     """Expects no warning on the page, and no refused request in two rounds of polling."""
     expect([request for request in requests_during(page, 4.5) if request.get("status") in (401, 403)], [])
-    expect(page.texts("main > section :is([data-kind], .trouble):not([hidden])"), [])
-    expect(page.text("#verdict .level"), "Healthy")
+    # A node that is slow to respond is shown as in trouble until the next poll.
+    eventually(lambda: page.texts("main > section :is([data-kind], .trouble):not([hidden])"), [])
+    eventually(lambda: page.text("#verdict .level"), "Healthy")
 
 
 def follow(page):

@@ -26,7 +26,7 @@ import tokens
 import undo
 import values
 from browser import CONTROL, END, ENTER, NO_MODIFIER, TAB, Browser, WebDriverError
-from helpers import expect, get, path, patiently, put
+from helpers import OVERLOAD_OR_ELECTION, expect, get, path, patiently, put
 from load import Load, entries
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
@@ -186,7 +186,7 @@ def keeps_bytes(page, cluster):
 def turns_pages(page, cluster):
     keys = [base64.b64encode(b"page/%03d" % number).decode() for number in range(120)]
     node = cluster.wait_for_leader()
-    node.request("POST", "/kv/batch", json.dumps({"keys": keys, "values": keys}))
+    node.request("POST", "/kv/batch?forward=true", json.dumps({"keys": keys, "values": keys}))
     page.browser.type("#prefix", "page/" + ENTER)
     page.wait("#list-state", "The first 50 keys")
     for number in ("100", "120"):
@@ -197,8 +197,10 @@ def turns_pages(page, cluster):
     # The node returns empty pages while it skips this many deleted keys.
     for start in range(0, 110_000, 1000):
         keys = [base64.b64encode(b"~gone/%06d" % (start + number)).decode() for number in range(1000)]
-        patiently(partial(node.request, "POST", "/kv/batch", json.dumps({"keys": keys, "values": [""] * len(keys)})))
-        patiently(partial(node.request, "DELETE", f"/kv/range?prefix=~gone/{start // 1000:03d}"))
+        batch = json.dumps({"keys": keys, "values": [""] * len(keys)})
+        patiently(partial(node.request, "POST", "/kv/batch?forward=true", batch), OVERLOAD_OR_ELECTION)
+        written = f"/kv/range?prefix=~gone/{start // 1000:03d}&forward=true"
+        patiently(partial(node.request, "DELETE", written), OVERLOAD_OR_ELECTION)
     put(node, b"~gone/not", b"")
     page.browser.type("#prefix", "~gone/" + ENTER)
     page.wait("#list-state", "1 key.")
@@ -326,8 +328,10 @@ def tells_of_no_leader(page, cluster):
     page.wait("#verdict", "Healthy")
 
 
-def has_applied_its_log(node):
-    return node.metric("vikdb_applied_index") >= node.metric("vikdb_last_index")
+def wait_for_replay(node):
+    # The load keeps extending the log, so its end is read only once.
+    last_index = node.metric("vikdb_last_index")
+    wait_for(f"the replay of {node.label}", lambda: node.metric("vikdb_applied_index") >= last_index, PATIENCE)
 
 
 def survives_its_node(page, cluster):
@@ -335,7 +339,7 @@ def survives_its_node(page, cluster):
     if not served.is_leader:
         leader = cluster.wait_for_leader()
         # A leader that has just restarted refuses transfers until it has replayed its log.
-        wait_for("the leader's replay", lambda: has_applied_its_log(leader), PATIENCE)
+        wait_for_replay(leader)
         leader.request("POST", "/cluster/leader", '{"node_id":"node1"}')
     wait_for("its leadership", lambda: page.text(".member.leads h3") == "node1", PATIENCE)
     served.stop(kill=True)
@@ -346,6 +350,8 @@ def survives_its_node(page, cluster):
     expect(page.count(".flow"), 0)
     cluster.start(cluster.nodes[0])
     page.wait("#verdict", "Healthy")
+    # The next steps read from this node.
+    wait_for_replay(served)
 
 
 def fits_a_phone(page, cluster, images):

@@ -3,6 +3,9 @@ import base64
 import json
 import time
 
+# Heavy writing can delay a leader's heartbeats, and an election fails the writes that are under way.
+OVERLOAD_OR_ELECTION = ("429", "503")
+
 
 def path(key):
     return "/kv/" + base64.urlsafe_b64encode(key).decode()
@@ -22,14 +25,17 @@ def get(node, key):
         raise
 
 
-def patiently(write):
-    """Repeats a write while it is refused as overloaded, as by a restarted leader that is still applying its log."""
+def patiently(write, statuses=("429",)):
+    """Repeats a write while it is refused as overloaded, as by a restarted leader that is still applying its log.
+
+    A write that may safely be applied twice can name further `statuses`.
+    """
     deadline = time.monotonic() + 60
     while True:
         try:
             return write()
         except ValueError as error:
-            if not str(error).startswith("429") or time.monotonic() > deadline:
+            if not str(error).startswith(statuses) or time.monotonic() > deadline:
                 raise
             time.sleep(0.5)
 

@@ -7,7 +7,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 from browser import ENTER
-from helpers import eventually, expect, path, patiently, put
+from helpers import OVERLOAD_OR_ELECTION, eventually, expect, path, patiently, put
 
 MARKUP = "<img src=x onerror=alert(1)>"
 
@@ -231,16 +231,16 @@ def handles_many_leases(page, cluster):
             connection.request("POST", "/lease", b'{"ttl":3600}')
             response = connection.getresponse()
             text = response.read().decode()
-            if response.status == 429:
-                raise ValueError(f"429: {text}")
+            if response.status != 200:
+                raise ValueError(f"{response.status}: {text}")
 
         for _ in range(500):
-            patiently(grant_one)
+            patiently(grant_one, OVERLOAD_OR_ELECTION)
         connection.close()
 
     with ThreadPoolExecutor(100) as pool:
         list(pool.map(grant_many, range(100)))
-    last = grant(leader)
+    last = patiently(lambda: grant(leader), OVERLOAD_OR_ELECTION)
     expect(last - crowded > 50_000, True)
 
     page.open()

@@ -250,7 +250,7 @@ def rejects_a_time_before_the_cluster_began(page, cluster):
 
 def explains_a_point_that_the_node_rejects(page, _):
     open_dialog(page, "undo/points/")
-    mock(page, "since=2026", 410, {"code": "gone", "error": "that time is ambiguous", "candidates": [4, 9]})
+    mock(page, "since=2026-", 410, {"code": "gone", "error": "that time is ambiguous", "candidates": [4, 9]})
     show_plan(page, "2026-03-01T12:00:00Z", "That time is ambiguous.")
     mock(page, "since=1767000000", 400, {"code": "malformed", "error": "that version is in the future"})
     show_plan(page, "1767000000", "That version is in the future.")

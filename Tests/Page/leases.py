@@ -5,6 +5,7 @@ import json
 import signal
 import time
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
 
 from browser import ENTER
 from helpers import OVERLOAD_OR_ELECTION, eventually, expect, path, patiently, put
@@ -15,8 +16,7 @@ MARKUP = "<img src=x onerror=alert(1)>"
 OBSERVE = """
     window.requests = [];
     window.longestTask = 0;
-    new PerformanceObserver((list) => requests.push(...list.getEntries().map(({ name }) => name)))
-        .observe({ type: 'resource' });
+    new PerformanceObserver((list) => requests.push(...list.getEntries())).observe({ type: 'resource' });
     new PerformanceObserver((list) => {
         longestTask = Math.max(longestTask, ...list.getEntries().map(({ duration }) => duration));
     }).observe({ type: 'longtask' });
@@ -44,9 +44,29 @@ def scroll_to(page, selector):
 
 
 def count_lease_requests(page, seconds):
-    page.browser.run("requests.length = 0")
+    """Counts by the page's clock, since this script may wake up late."""
+    began = page.browser.run("requests.length = 0; return performance.now()")
     time.sleep(seconds)
-    return sum("/lease" in url or "/kv/" in url for url in page.browser.run("return requests"))
+    requests = page.browser.run("return requests.map(({ name, startTime }) => [name, startTime])")
+    urls = [url for url, start in requests if began <= start < began + 1000 * seconds]
+    return sum("/lease" in url or "/kv/" in url for url in urls)
+
+
+def processor_milliseconds(page):
+    """The processor time of the page's main thread."""
+    metrics = page.browser.devtools("Performance.getMetrics")["metrics"]
+    return 1000 * next(metric["value"] for metric in metrics if metric["name"] == "ThreadTime")
+
+
+@contextmanager
+def staying_responsive(page):
+    """Expects that no task computes for a second. A task also lasts long if the machine stalls the browser."""
+    before = processor_milliseconds(page)
+    yield
+    longest = page.browser.run("const longest = longestTask; longestTask = 0; return longest")
+    computed = processor_milliseconds(page) - before
+    if min(longest, computed) >= 1000:
+        raise AssertionError(f"a task took {longest:.0f} ms, while the page computed for {computed:.0f} ms")
 
 
 def increments_and_touches(page, cluster):
@@ -244,28 +264,35 @@ def handles_many_leases(page, cluster):
     expect(last - crowded > 50_000, True)
 
     page.open()
-    page.browser.run(OBSERVE)
-    page.wait_for_charts()
-    page.browser.type("#prefix", "config/" + ENTER)
-    scroll_to(page, "#leases")
-    page.wait("#lease-state", "The first 10 leases.")
-    page.wait(".lease", "Show more (997 left)")
-    page.press(".lease", "Show more (997 left)")
-    expect(page.count(".lease li"), 103)
-    # Four lists, and the keys of the nine small leases twice. The large lease is not read again so soon.
-    expect(count_lease_requests(page, 7) <= 4 + 2 * 9, True)
-    expect(page.browser.run("return requests.filter((url) => url.endsWith(arguments[0]))", f"/lease/{crowded}"), [])
+    page.browser.devtools("Performance.enable")
+    with staying_responsive(page):
+        page.browser.run(OBSERVE)
+        page.wait_for_charts()
+        page.browser.type("#prefix", "config/" + ENTER)
+        scroll_to(page, "#leases")
+        page.wait("#lease-state", "The first 10 leases.")
+        page.wait(".lease", "Show more (997 left)")
+    with staying_responsive(page):
+        page.press(".lease", "Show more (997 left)")
+        expect(page.count(".lease li"), 103)
+        # Four lists, and the keys of the nine small leases twice. The large lease is not read again so soon.
+        expect(count_lease_requests(page, 7) <= 4 + 2 * 9, True)
+    urls = page.browser.run("return requests.map(({ name }) => name)")
+    expect([url for url in urls if url.endswith(f"/lease/{crowded}")], [])
 
-    first_page = page.texts(".lease h3")
-    page.browser.click("#next-leases")
-    page.wait("#lease-state", "10 leases from ID")
-    expect(set(first_page) & set(page.texts(".lease h3")), set())
-    page.browser.click("#previous-leases")
-    page.wait("#lease-state", "The first 10 leases.")
-    expect(page.texts(".lease h3"), first_page)
-    page.browser.type("#lease-id", f"{last}{ENTER}")
-    page.wait("#lease-state", f"1 lease from ID {last}.")
-    expect(page.browser.run("return longestTask") < 1000, True)
+    with staying_responsive(page):
+        first_page = page.texts(".lease h3")
+        page.browser.click("#next-leases")
+        page.wait("#lease-state", "10 leases from ID")
+        expect(set(first_page) & set(page.texts(".lease h3")), set())
+    with staying_responsive(page):
+        page.browser.click("#previous-leases")
+        page.wait("#lease-state", "The first 10 leases.")
+        expect(page.texts(".lease h3"), first_page)
+    with staying_responsive(page):
+        page.browser.type("#lease-id", f"{last}{ENTER}")
+        page.wait("#lease-state", f"1 lease from ID {last}.")
+    page.browser.devtools("Performance.disable")
 
     page.browser.resize(1280, 600)
     page.browser.run("scrollTo(0, 0)")

@@ -83,7 +83,8 @@ check_dependency() {
     step "VikClient by a path"
     mkdir -p "$app/Sources/hello"
     blocks swift 1 1 >"$app/Package.swift"
-    blocks swift 2 |
+    # The example's key must not expire before it is scanned, however busy the machine is.
+    blocks swift 2 | sed 's|after(.seconds(2))|after(.seconds(10))|' |
         sed "s|:8080\"|:$VIKDB_PORT\"|; s|:8082\"|:$((VIKDB_PORT + 2))\"|; s|:8084\"|:$((VIKDB_PORT + 4))\"|" \
             >"$app/Sources/hello/main.swift"
     build_in_app hello

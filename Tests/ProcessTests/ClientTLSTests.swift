@@ -31,9 +31,10 @@ extension ProcessTests {
                     flags: self.flags(directory, certificate: certificate) + flags)
                 defer { node.kill() }
                 try node.start()
-                _ = try poll(for: "an answer; the log:\n\(node.log)") {
+                _ = try poll(for: "a node that is ready; the log:\n\(node.log)") {
                     try node.requireRunning()
-                    return try curl(node.apiPort, "/readyz", ["--insecure"] + client).exit == .code(0) ? true : nil
+                    let probe = try curl(node.apiPort, "/readyz", ["--insecure", "--fail"] + client)
+                    return probe.exit == .code(0) ? true : nil
                 }
                 try body(node.apiPort)
             }

@@ -70,8 +70,10 @@ extension ProcessTests {
             // A node without the right secret is rejected, and both sides log why. With the right one it rejoins.
             let outsider = cluster.nodes.first { $0 !== leader }!
             outsider.kill()
-            try makeSecret(path)
-            try outsider.start()
+            // The running nodes would reload the shared file if it changed.
+            let otherPath = directory.path + "/other"
+            try makeSecret(otherPath)
+            try outsider.start(adding: ["-cluster-secret-file", otherPath])
             _ = try poll(for: "words on both sides") {
                 outsider.log.contains("does not hold this node's secret")
                     && leader.log.contains("does not hold this node's secret") ? true : nil
@@ -79,7 +81,6 @@ extension ProcessTests {
             let read = try? outsider.client(timeout: 2).request("GET", "/kv/YQ")
             #expect(read?.status != 200)
             outsider.kill()
-            TextFile.write(secret, to: path)
             try outsider.start()
             _ = try poll(for: "a read at \(outsider.nodeName)") {
                 (try? outsider.client(timeout: 2).request("GET", "/kv/YQ")).flatMap { $0.status == 200 ? true : nil }

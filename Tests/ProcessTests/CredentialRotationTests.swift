@@ -46,8 +46,10 @@ extension ProcessTests {
             // A node with only the old secret is now rejected.
             let node = cluster.nodes[0]
             node.kill()
-            TextFile.write(old, to: path)
-            try node.start()
+            // The running nodes would reload the shared file if it changed.
+            let oldPath = directory.path + "/old"
+            TextFile.write(old, to: oldPath)
+            try node.start(adding: ["-cluster-secret-file", oldPath])
             _ = try poll(for: "a refusal") {
                 node.log.contains("does not hold this node's secret") ? true : nil
             }

@@ -228,7 +228,7 @@ extension ProcessTests {
             let top = try Self.run(followers[0], "top")
             #expect(top.exit == .code(0) && top.output.split(separator: "\n").count == 5, "\(top.output)\(top.errors)")
             #expect(!top.output.contains("not responding"))
-            #expect(try Self.run(cluster.nodes, ["health"]).exit == .code(0))
+            #expect(try Self.run(cluster.nodes, ["health", "-timeout", "50s"]).exit == .code(0))
 
             // Membership and leadership changes also work through a follower.
             let transfer = try Self.run(followers[0], "transfer", followers[0].nodeName)

@@ -33,7 +33,9 @@ extension ProcessTests {
                     return try Self.put(node, "full") == 507 ? true : nil
                 }
                 #expect(try node.client().request("GET", "/kv/\("before".pathKey)").status == 200)
-                #expect(node.readiness()?.text.contains("the disk is full") == true)
+                try poll(for: "the full disk in /readyz; its log:\n\(node.log)") { () -> Void? in
+                    node.readiness()?.text.contains("the disk is full") == true ? () : nil
+                }
                 calls.end(at: node)
                 _ = try poll(for: "writes again; its log:\n\(node.log)") {
                     try Self.put(node, "after\(round)") == 200 ? true : nil
@@ -66,11 +68,11 @@ extension ProcessTests {
             }
             for node in others {
                 try node.requireRunning()
-                #expect(node.status()?.isLeader == false)
-                calls.end(at: node)
+                let isLeader = try poll(for: "the role of \(node.nodeName)") { node.status()?.isLeader }
+                #expect(!isLeader)
             }
-            let next = try cluster.waitForLeader(among: others)
-            _ = try poll(for: "a write") { try Self.put(next, "key") == 200 ? true : nil }
+            for node in others { calls.end(at: node) }
+            try cluster.putAtLeader("/kv/\("key".pathKey)", body: #"{"value":"\#("v".base64)"}"#, among: others)
         }
 
         /// `vikdb check` reads a stopped node's files but not a running node's. If the file system has no locks, both

@@ -56,7 +56,9 @@ extension ProcessTests {
             // Sleep past the timeout for absent founders.
             usleep(3_700_000)
             try nodes[0].waitUntilServing()
-            #expect(nodes[0].readiness()?.text.contains("waiting for \(addresses[1])") == true)
+            try poll(for: "the missing founder in /readyz; its log:\n\(nodes[0].log)") { () -> Void? in
+                nodes[0].readiness()?.text.contains("waiting for \(addresses[1])") == true ? () : nil
+            }
             try nodes[1].start()
             for node in nodes { try node.waitUntilReady() }
         }

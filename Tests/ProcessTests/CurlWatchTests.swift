@@ -26,7 +26,11 @@ extension ProcessTests {
             defer { extendLifetime((cluster, proxy)) }
             let directory = TemporaryDirectory()
             defer { extendLifetime(directory) }
-            let first = try proxy.client().request("PUT", "/raw/config/0", body: "")
+            let first = try poll(for: "the first write") { () -> HTTPAnswer? in
+                let answer = try? proxy.client().request(
+                    "PUT", "/raw/config/0", body: "", headers: ["Idempotency-Key: 0"])
+                return answer?.status == 200 ? answer : nil
+            }
             let start = try #require(try first.json().version)
             TextFile.write("\(start)\n", to: directory.path + "/id")
             TextFile.write("", to: directory.path + "/changes")

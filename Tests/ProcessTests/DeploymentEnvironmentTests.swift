@@ -17,18 +17,21 @@ extension ProcessTests {
             try cluster.start()
             // Most of these writes go to followers, which redirect to the leader.
             for node in cluster.nodes {
-                let written = try cluster.ask(node, "/kv/\(node.nodeName.pathKey)", Self.put("from \(node.nodeName)"))
+                let written = try Self.retryingUnavailable {
+                    try cluster.ask(node, "/kv/\(node.nodeName.pathKey)", Self.put("from \(node.nodeName)"))
+                }
                 #expect(written.status == 200, "\(node.nodeName): \(written.body)")
             }
             for node in cluster.nodes {
                 for writer in cluster.nodes {
-                    let read = try cluster.ask(node, "/raw/\(writer.nodeName)")
+                    let read = try Self.retryingUnavailable { try cluster.ask(node, "/raw/\(writer.nodeName)") }
                     #expect(read == (200, "from \(writer.nodeName)"), "\(writer.nodeName)'s at \(node.nodeName)")
                 }
             }
 
-            let leader = try #require(
-                try cluster.nodes.first { try cluster.ask($0, "/health").body.contains(#""role":"leader""#) })
+            let leader = try poll(everyMilliseconds: 100, for: "a leader") { () throws -> NodeProcess? in
+                try cluster.nodes.first { try cluster.ask($0, "/health").body.contains(#""role":"leader""#) }
+            }
             #expect(try cluster.stop(leader) == .code(0))
             let others = cluster.nodes.filter { $0 !== leader }
             _ = try poll(everyMilliseconds: 100, for: "a write without \(leader.nodeName)") {
@@ -36,7 +39,18 @@ extension ProcessTests {
             }
             try leader.start()
             try cluster.waitUntilReady(leader)
-            #expect(try cluster.ask(leader, "/raw/later") == (200, "later"))
+            let later = try Self.retryingUnavailable { try cluster.ask(leader, "/raw/later") }
+            #expect(later == (200, "later"))
+        }
+
+        /// Repeats a request for as long as an election makes it fail.
+        private static func retryingUnavailable(
+            _ request: () throws -> (status: Int, body: String)
+        ) throws -> (status: Int, body: String) {
+            try poll(for: "a status other than 503") { () throws -> (status: Int, body: String)? in
+                let answer = try request()
+                return answer.status == 503 ? nil : answer
+            }
         }
 
         private static func put(_ value: String) -> String {

@@ -12,6 +12,16 @@ extension ProcessTests {
                 + String(repeating: chunk, count: chunks) + "0\r\n\r\n"
         }
 
+        /// Repeats a request for as long as an election makes it fail. Each attempt has a new connection.
+        private static func request(
+            _ method: String, _ target: String, body: String? = nil, at node: NodeProcess
+        ) throws -> HTTPAnswer {
+            try poll(for: "\(method) \(target) at \(node.nodeName)") { () throws -> HTTPAnswer? in
+                let answer = try node.client().request(method, target, body: body)
+                return answer.status == 503 ? nil : answer
+            }
+        }
+
         @Test func streamedWriteSucceedsAtAnyNode() throws {
             let cluster = ClusterProcess(flags: ClusterProcess.stableLeaderFlags)
             defer { extendLifetime(cluster) }
@@ -63,14 +73,14 @@ extension ProcessTests {
                 client.send("PUT /raw/key HTTP/1.1\r\nHost: x\r\nContent-Length: 3\r\n\r\nold")
             }
             clients = []
-            #expect(try leader.client().request("PUT", "/raw/key", body: "new").status == 200)
+            #expect(try Self.request("PUT", "/raw/key", body: "new", at: leader).status == 200)
             usleep(1_000_000)
             follower.signal(SIGCONT)
             // Each HTTP thread reads its buffered requests before it responds to these.
             for _ in 0..<16 {
-                #expect(try follower.client().request("PUT", "/raw/other", body: "x").status == 200)
+                #expect(try Self.request("PUT", "/raw/other", body: "x", at: follower).status == 200)
             }
-            #expect(try leader.client().request("GET", "/raw/key").text == "new")
+            #expect(try Self.request("GET", "/raw/key", at: leader).text == "new")
         }
     }
 }

@@ -64,7 +64,11 @@ extension ProcessTests {
             // The node handles its buffered requests before this write.
             try frozen.waitUntilReady()
             try Self.put("new", under: "last", at: frozen)
-            for one in imports { #expect(try Self.value(of: one.key(1), at: other) == "new") }
+            for one in imports {
+                // An election may make a read fail.
+                let value = try poll(for: "the value of \(one.key(1))") { try Self.value(of: one.key(1), at: other) }
+                #expect(value == "new")
+            }
         }
 
         private static func put(_ value: String, under key: String, at node: NodeProcess) throws {

@@ -26,6 +26,13 @@ extension ProcessTests {
             }
         }
 
+        /// A signal takes effect only once the thread that receives it runs. Until then, the other threads serve.
+        private static func freeze(_ node: NodeProcess) throws {
+            let process = try #require(node.processID)
+            node.signal(SIGSTOP)
+            try poll(for: "a frozen node") { TextFile.read("/proc/\(process)/stat").contains(") T ") ? () : nil }
+        }
+
         private static func export(_ arguments: String, _ shell: CommandShell) throws -> [String: String] {
             let run = try shell.run("vikdb export " + arguments)
             try #require(run.exit == .code(0), "\(run.errors)")
@@ -87,7 +94,10 @@ extension ProcessTests {
 
             // The restored cluster gets a folder of its own.
             let former = try FileManager.default.contentsOfDirectory(atPath: shell.path("archive"))[0]
-            let version = try Self.put("new", "1", at: try cluster.waitForLeader())
+            let version = try poll(for: "a write to the restored cluster") { () throws -> Int? in
+                let answer = try cluster.waitForLeader().client().request("PUT", "/raw/new", body: "1")
+                return try answer.json().version.map { Int($0) }
+            }
             #expect(version > versions.value.values.max()!)
             #expect(Self.metric("vikdb_archive_index", of: try cluster.waitForLeader()) == nil)
             let archiver = try shell.start("archiver", Self.follow + "archive")
@@ -147,6 +157,7 @@ extension ProcessTests {
                 Self.metric("vikdb_archive_lag_seconds", of: node).flatMap { $0 > 0 ? $0 : nil }
             }
             #expect(lag >= 3, "it counts from the write, not from the restart")
+            try node.waitUntilReady()
             #expect(try shell.run("vikdb status").output.contains("the oldest write that it lacks is"))
         }
 
@@ -225,7 +236,7 @@ extension ProcessTests {
             try Self.waitUntilArchived(try Self.put("k", "1", at: node), at: node)
             _ = try Self.put("k", "2", at: node)
             // The archiver cannot finish while its node is frozen, so both signals find it running.
-            node.signal(SIGSTOP)
+            try Self.freeze(node)
             for _ in 0..<2 {
                 archiver.signal(SIGTERM)
                 usleep(50_000)
@@ -243,7 +254,7 @@ extension ProcessTests {
             let archiver = try shell.start("archiver", Self.follow + "-timeout 60s archive")
             defer { archiver.kill() }
             try Self.waitUntilArchived(try Self.put("k", "1", at: node), at: node)
-            node.signal(SIGSTOP)
+            try Self.freeze(node)
             defer { node.signal(SIGCONT) }
             // After a single signal, it would wait for 20 seconds.
             let exit = try poll(within: 15, everyMilliseconds: 500, for: "the archiver's end") {

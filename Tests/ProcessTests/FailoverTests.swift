@@ -79,7 +79,8 @@ extension ProcessTests {
                 try takeovers.waitForWrite(at: others, "\(round)")
                 let read = Shared<HTTPAnswer?>(nil)
                 let reader = Workers(1) { _ in
-                    let answer = try? leader.client().request("GET", "/kv/\(Takeovers.probe.pathKey)")
+                    // The response is due only after the pause, which lasts until the others have accepted a write.
+                    let answer = try? leader.client(timeout: 55).request("GET", "/kv/\(Takeovers.probe.pathKey)")
                     read.change { $0 = answer }
                 }
                 // Let the kernel buffer the request, then write a value that the paused leader cannot know about.

@@ -153,6 +153,11 @@ extension ProcessTests {
             let world = try World()
             let nodes = world.cluster.nodes
             let members = try nodes[0].members()
+            // The others may have committed the key without this node, and recovery keeps only what it has.
+            try poll(for: "the key at the survivor") { () -> Void? in
+                let answer = try? nodes[0].client().request("GET", "/kv/a2V0")
+                return answer?.status == 200 ? () : nil
+            }
             let rejected = try world.run("A lost majority")
             #expect(rejected.exit != .code(0) && rejected.errors.contains("is locked"), "\(rejected.errors)")
             nodes[0].signal(SIGTERM)

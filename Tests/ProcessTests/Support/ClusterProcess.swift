@@ -82,9 +82,9 @@ final class NodeProcess: Sendable {
         HTTPClient(host: host, port: apiPort, timeout: timeout)
     }
 
-    /// Nil if the API does not respond.
-    func status() -> AnswerBody? {
-        try? client(timeout: 2).request("GET", "/cluster/status").json()
+    /// Nil if the API does not respond within `timeout` seconds.
+    func status(timeout: Int = 8) -> AnswerBody? {
+        try? client(timeout: timeout).request("GET", "/cluster/status").json()
     }
 
     func waitUntilServing() throws {
@@ -151,7 +151,8 @@ final class ClusterProcess: Sendable {
         let candidates = some ?? nodes
         do {
             return try poll(within: seconds, for: "a leader") {
-                candidates.first { $0.status()?.isLeader == true }
+                // A frozen node must not hold up the search for long.
+                candidates.first { $0.status(timeout: 2)?.isLeader == true }
             }
         } catch {
             let logs = candidates.map { "\($0.nodeName):\n\($0.log)" }.joined(separator: "\n")

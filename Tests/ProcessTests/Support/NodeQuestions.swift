@@ -45,6 +45,6 @@ extension NodeProcess {
 
     /// The members as this node knows them.
     func members() throws -> [AnswerBody.Member] {
-        try client(timeout: 2).request("GET", "/cluster/members").json().members ?? []
+        try client().request("GET", "/cluster/members").json().members ?? []
     }
 }

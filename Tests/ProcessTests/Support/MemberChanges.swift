@@ -4,9 +4,13 @@ import VikTestSupport
 /// Membership operations, as an operator performs them.
 extension ClusterProcess {
     func add(_ node: NodeProcess, at port: Int, asVoter isVoter: Bool = true) throws {
-        let answer = try change(
-            "POST", "members", #"{"node_id":"\#(node.nodeName)","address":"127.0.0.1:\#(port)","voter":\#(isVoter)}"#,
-            at: waitForLeader())
+        let body = #"{"node_id":"\#(node.nodeName)","address":"127.0.0.1:\#(port)","voter":\#(isVoter)}"#
+        var answer = try change("POST", "members", body, at: waitForLeader())
+        // An election leaves the outcome unknown. The next leader then either makes the change or already has it.
+        if answer.status == 503 {
+            answer = try change("POST", "members", body, at: waitForLeader())
+            if answer.status == 409, answer.text.contains("is already at") { return }
+        }
         try #require(answer.status == 200, "\(answer.text)")
     }
 
@@ -24,12 +28,18 @@ extension ClusterProcess {
         try change("DELETE", "members/\(node.nodeName)", at: leader)
     }
 
-    /// Retries on 503, which the leader returns while another change is pending or before its first commit.
+    /// Retries on 503, which the leader returns while another change is pending or before its first commit. Follows
+    /// redirects, since `leader` may have lost its office.
     private func change(
         _ method: String, _ path: String, _ body: String? = nil, at leader: NodeProcess
     ) throws -> HTTPAnswer {
-        try poll(for: "\(method) \(path) answered") {
-            let answer = try leader.administer(method, path, body)
+        var target = leader
+        return try poll(for: "\(method) \(path) answered") { () throws -> HTTPAnswer? in
+            let answer = try target.administer(method, path, body)
+            if answer.status == 307, let next = RecordingClient.redirected(answer, in: self) {
+                target = nodes[next]
+                return nil
+            }
             return try answer.status == 503 && answer.json().outcome == nil ? nil : answer
         }
     }

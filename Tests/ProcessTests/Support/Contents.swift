@@ -67,13 +67,7 @@ extension ClusterProcess {
         var wrong = 0
         var path: String? = "/kv/range?limit=10000"
         while let target = path {
-            let pages = try clients.map { client in
-                // A node may wait for its leader longer than `-request-wait` on a busy machine.
-                try poll(for: "\(target) answered") {
-                    let page = try client.request("GET", target)
-                    return page.status == 503 ? nil : page
-                }
-            }
+            let pages = try Self.readAtOneIndex(target, from: clients)
             let page = try pages[0].json()
             guard pages[0].status == 200, let items = page.items else {
                 throw TimedOut(description: "\(nodes[0].nodeName) answered a range with \(pages[0].text)")
@@ -93,14 +87,29 @@ extension ClusterProcess {
             }
             path = page.more == true ? page.nextPath : nil
         }
-        let hashes: [String] = try clients.map { client in
-            try poll(for: "a state hash") { () throws -> String? in
-                let answer = try client.request("GET", "/cluster/state-hash")
-                return answer.status == 503 ? nil : answer.text
-            }
-        }
+        let hashes: [String] = try Self.readAtOneIndex("/cluster/state-hash", from: clients).map(\.text)
         #expect(hashes.allSatisfy { $0 == hashes[0] && $0.contains("\"hash\"") }, "\(hashes)")
         #expect(
             missing.isEmpty && wrong == 0, "\(missing.count) of \(contents.count) keys lost, \(wrong) not as written")
+    }
+
+    /// Each node's response. An election adds an entry even without writes, so responses that differ are read again if
+    /// the first node's index has moved in the meantime.
+    private static func readAtOneIndex(_ target: String, from clients: [HTTPClient]) throws -> [HTTPAnswer] {
+        try poll(for: "\(target) answered at one index") { () throws -> [HTTPAnswer]? in
+            let answers: [HTTPAnswer] = try clients.map { try Self.read(target, from: $0) }
+            if answers.allSatisfy({ $0.body == answers[0].body }) { return answers }
+            let indexBefore = try answers[0].json().index
+            let indexAfter = try Self.read(target, from: clients[0]).json().index
+            return indexAfter == indexBefore ? answers : nil
+        }
+    }
+
+    /// Retries on 503, because a node may wait for its leader longer than `-request-wait` on a busy machine.
+    private static func read(_ target: String, from client: HTTPClient) throws -> HTTPAnswer {
+        try poll(for: "\(target) answered") { () throws -> HTTPAnswer? in
+            let answer = try client.request("GET", target)
+            return answer.status == 503 ? nil : answer
+        }
     }
 }

@@ -11,9 +11,14 @@ extension ProcessTests {
             VikClient(Array(endpoints), configuration: .init(token: token))
         }
 
+        /// Clients do not retry a change of tokens whose outcome an election has left unknown.
+        private static func stableCluster() throws -> SecuredCluster {
+            try SecuredCluster(flags: ClusterProcess.stableLeaderFlags)
+        }
+
         /// Each client has one node, so that followers forward. Any error fails the test.
         @Test func noRequestFailsWhileTokensAreEnforcedAndRotated() async throws {
-            let secured = try SecuredCluster()
+            let secured = try Self.stableCluster()
             defer { extendLifetime(secured) }
             let anonymous = Self.client(secured.endpoints, token: nil)
             let admin = Self.client(
@@ -54,7 +59,7 @@ extension ProcessTests {
         }
 
         @Test func aLockLostToARevocationNamesTheCause() async throws {
-            let secured = try SecuredCluster()
+            let secured = try Self.stableCluster()
             defer { extendLifetime(secured) }
             let anonymous = Self.client(secured.endpoints, token: nil)
             let admin = Self.client(
@@ -89,11 +94,12 @@ extension ProcessTests {
 
         @Test func nodeStartsWithoutItsRootTokenFile() throws {
             let single = try SingleNode(flags: ["-root-token-file", "/nonexistent/root.token"])
-            #expect(single.process.log.contains("no root token"))
+            defer { extendLifetime(single) }
+            try single.process.waitForLine("no root token")
         }
 
         @Test func runningCommandsFollowARotationOfTheirTokenFile() throws {
-            let secured = try SecuredCluster()
+            let secured = try Self.stableCluster()
             let shell = CommandShell(endpoints: secured.endpoints)
             defer { extendLifetime((secured, shell)) }
             let admin = "export VIKDB_TOKEN_FILE=\(secured.rootTokenFile); "
@@ -102,19 +108,20 @@ extension ProcessTests {
             let watcher = try shell.start("watch", "exec vikdb watch k -initial -limit 2 -token-file app")
             let holder = try shell.start(
                 "lock",
-                "exec vikdb lock l -ttl 5s -token-file app -- sh -c 'echo held; until [ -e end ]; do sleep 0.1; done'")
+                "exec vikdb lock l -ttl 8s -token-file app -- sh -c 'echo held; until [ -e end ]; do sleep 0.1; done'")
             try poll(for: "both") { watcher.output.contains("1") && holder.output == "held\n" ? () : nil }
+            // A holder that cannot renew its lease gives up after four fifths of the TTL, which the pause outlasts.
             try shell.run(
                 admin
                     + "vikdb token rotate app > new; mv new app; vikdb token rotate app -finish; "
-                    + "sleep 6; vikdb put k 2; touch end"
+                    + "sleep 7; vikdb put k 2; touch end"
             )
             #expect(try holder.wait() == .code(0), "\(holder.errors)")
             #expect(try watcher.wait() == .code(0), "\(watcher.errors)")
         }
 
         @Test func tokenListShowsAUseAtAnotherNode() throws {
-            let secured = try SecuredCluster()
+            let secured = try Self.stableCluster()
             let shell = CommandShell(endpoints: [secured.endpoints[0]])
             defer { extendLifetime((secured, shell)) }
             let list = try shell.run(
@@ -127,7 +134,7 @@ extension ProcessTests {
 
         /// A node that rejects this machine's address sends the same code, so the other nodes are worth a try.
         @Test func forbiddenBackupIsTriedOnceAtEachNode() throws {
-            let secured = try SecuredCluster()
+            let secured = try Self.stableCluster()
             let shell = CommandShell(endpoints: secured.endpoints)
             defer { extendLifetime((secured, shell)) }
             let run = try shell.run(
@@ -148,7 +155,7 @@ extension ProcessTests {
         }
 
         @Test func commandsSendTheTokenAndEnforcementSurvivesARestartAndARestore() throws {
-            let secured = try SecuredCluster()
+            let secured = try Self.stableCluster()
             let files = TemporaryDirectory()
             defer { extendLifetime((secured, files)) }
             let nodes = secured.cluster.nodes
@@ -162,6 +169,12 @@ extension ProcessTests {
             let backup = files.path + "/backup"
             TextFile.write(try run("token", "create", "app", "-allow", "read:, write:").output, to: app)
             #expect(try run("token", "mode", "enforce").exit == .code(0))
+            // A node shows its metrics to anyone until it has applied the change.
+            for node in nodes {
+                try poll(for: "\(node.nodeName) enforcing tokens") { () throws -> Void? in
+                    try node.client().request("GET", "/raw/k").status == 401 ? () : nil
+                }
+            }
             let bench = ["--target", secured.endpoints.joined(separator: ","), "--ops", "50", "--token-file", app]
             #expect(try Finished(Program.vikbench, bench).exit == .code(0))
             #expect(try run("transfer", as: app).exit == .code(5))

@@ -13,19 +13,36 @@ extension ProcessTests {
         private static let creation =
             #"{"if":[{"key":"bmV3","target":"exists","value":false}],"then":[{"op":"put","key":"bmV3","value":""}]}"#
 
+        /// Repeats a request while it gets a redirect or a 503, as during an election or just after a node's start.
+        private static func settled(_ request: () throws -> HTTPAnswer) throws -> HTTPAnswer {
+            try poll(for: "a response from a leader") { () throws -> HTTPAnswer? in
+                let answer = try request()
+                return answer.status == 307 || answer.status == 503 ? nil : answer
+            }
+        }
+
+        private static func putWithIdempotencyKey(at node: NodeProcess) throws -> HTTPAnswer {
+            try settled {
+                try node.client().request("PUT", "/raw/once", body: "", headers: ["Idempotency-Key: upgrade"])
+            }
+        }
+
         @Test(.enabled(if: earlier != nil, "VIK_OLD_VIKDB names a vikdb of an earlier commit"))
         func rollingUpgradeStaysLinearizableAndThenRaisesTheLevel() throws {
             let earlier = try #require(Self.earlier)
             let cluster = ClusterProcess()
             defer { extendLifetime(cluster) }
             for node in cluster.nodes { try node.start(earlier) }
+            for node in cluster.nodes { try node.waitUntilReady() }
             let first = try cluster.waitForLeader()
-            let knowsTransactions = try first.client().request("POST", "/kv/txn", body: Self.creation).status == 200
+            let probe = try Self.settled {
+                try cluster.waitForLeader().client().request("POST", "/kv/txn", body: Self.creation)
+            }
+            let knowsTransactions = probe.status == 200
             let isNew = { (answer: HTTPAnswer) in answer.text.contains(#""replayed":true"#) }
             func repeated(at node: NodeProcess) throws -> HTTPAnswer {
-                let headers = ["Idempotency-Key: upgrade"]
-                _ = try node.client().request("PUT", "/raw/once", body: "", headers: headers)
-                return try node.client().request("PUT", "/raw/once", body: "", headers: headers)
+                _ = try Self.putWithIdempotencyKey(at: node)
+                return try Self.putWithIdempotencyKey(at: node)
             }
             let knowsIdempotencyKeys = try isNew(repeated(at: first))
             let load = RecordedLoad(cluster)
@@ -52,8 +69,7 @@ extension ProcessTests {
                 try cluster.waitForLeader().status()?.level == Int(Level.newest.rawValue) ? () : nil
             }
             // A write from before the upgrade is still recognized.
-            let retry = try cluster.waitForLeader().client()
-                .request("PUT", "/raw/once", body: "", headers: ["Idempotency-Key: upgrade"])
+            let retry = try Self.putWithIdempotencyKey(at: cluster.waitForLeader())
             #expect(isNew(retry) || !knowsIdempotencyKeys, "\(retry.text)")
             #expect(try isNew(repeated(at: cluster.waitForLeader())))
             try judge(try load.finish())
@@ -97,7 +113,11 @@ extension ProcessTests {
             if level < Level.tokens.rawValue { #expect(try cluster.nodes.map(createToken) == [501, 501, 501]) }
             try restartAll(earlier)
             try restartAll(Program.vikdb)
-            try poll(for: "the first token") { try createToken(at: cluster.nodes[0]) == 200 ? () : nil }
+            try poll(for: "the first token") { () throws -> Void? in
+                let status = try createToken(at: cluster.nodes[0])
+                // 409 means that an attempt with an unknown outcome has created it.
+                return status == 200 || status == 409 ? () : nil
+            }
             try judge(try load.finish())
         }
     }

@@ -13,12 +13,13 @@ extension ProcessTests {
             try cluster.start()
             let directory = TemporaryDirectory()
             defer { extendLifetime(directory) }
+            let since = try Self.currentVersion(at: cluster.waitForLeader())
             let watchers = try cluster.nodes.indices.map { first in
                 let order = cluster.nodes[first...] + cluster.nodes[..<first]
                 return try ChildProcess(
                     Program.vikdb,
                     [
-                        "watch", "n/", "-keys-only", "-endpoints",
+                        "watch", "n/", "-keys-only", "-since", since, "-endpoints",
                         order.map { "127.0.0.1:\($0.apiPort)" }.joined(separator: ","),
                     ],
                     logs: "\(directory.path)/watcher\(first)")
@@ -69,8 +70,10 @@ extension ProcessTests {
             let directory = TemporaryDirectory()
             defer { extendLifetime(directory) }
             let endpoints = "127.0.0.1:\(follower.apiPort),127.0.0.1:\(leader.apiPort)"
+            let since = try Self.currentVersion(at: leader)
             let watcher = try ChildProcess(
-                Program.vikdb, ["watch", "-limit", "2", "-endpoints", endpoints], logs: directory.path + "/watch")
+                Program.vikdb, ["watch", "-since", since, "-limit", "2", "-endpoints", endpoints],
+                logs: directory.path + "/watch")
             try poll(for: "the watcher") { Self.watchers(of: follower) == 1 ? () : nil }
             #expect(try leader.client().request("PUT", "/raw/a", body: "1").status == 200)
             try poll(for: "the first change") { watcher.output.isEmpty ? nil : () }
@@ -143,10 +146,11 @@ extension ProcessTests {
             let hidden = directory.path + "/hidden"
             TextFile.write(#"echo "$VIKDB_KEY"; readlink /proc/self/fd/0 >&2"#, to: script)
             chmod(script, 0o700)
+            let since = try Self.currentVersion(at: node)
             let watcher = try ChildProcess(
                 "/usr/bin/env",
                 [
-                    "TMPDIR=\(directory.path)", Program.vikdb, "watch", "-limit", "3", "-endpoints",
+                    "TMPDIR=\(directory.path)", Program.vikdb, "watch", "-since", since, "-limit", "3", "-endpoints",
                     "127.0.0.1:\(node.apiPort)", "--", script,
                 ], logs: directory.path + "/watcher")
             try poll(for: "the watch") { Self.watchers(of: node) == 1 ? () : nil }
@@ -174,7 +178,12 @@ extension ProcessTests {
             let node = single.process
             let value = String(repeating: "a", count: 900_000)
             let keys = (10..<40).map { "\($0)" }
-            for key in keys { _ = try node.client().request("PUT", "/raw/\(key)", body: value) }
+            for key in keys {
+                // A node responds with 429 while a slow disk holds up its tables.
+                try poll(for: "the write of \(key)") { () throws -> Void? in
+                    try node.client().request("PUT", "/raw/\(key)", body: value).status == 200 ? () : nil
+                }
+            }
             let directory = TemporaryDirectory()
             defer { extendLifetime(directory) }
             // The pipe takes one byte, and then nothing while `hold` exists. That stops the stream partway.
@@ -202,6 +211,14 @@ extension ProcessTests {
             let reset = try #require(lines.lastIndex(of: "reset"), "\(lines)")
             let state = lines[(reset + 1)...].prefix { !$0.hasPrefix("put\tz") }
             #expect(Array(state) == keys.map { "put\t\($0)\taaaaa" })
+        }
+
+        /// A value for `-since`. A node counts a watcher before it has chosen where the watch begins, so without that
+        /// flag the watch could miss the test's first write.
+        private static func currentVersion(at node: NodeProcess) throws -> String {
+            let run = try Finished(Program.vikdb, ["put", "start", "", "-endpoints", "127.0.0.1:\(node.apiPort)"])
+            try #require(run.exit == .code(0), "\(run.errors)")
+            return String(run.output.dropLast())
         }
 
         private static func watchers(of node: NodeProcess) -> Int? {

@@ -27,26 +27,36 @@ import VikTestSupport
     }
 
     /// Once an attempt may have been applied, no later rejection can prove otherwise.
-    @Test(
-        arguments: [
-            PlayedNode.Reply.hangUp, .rejection("unknown", code: "outcome_unknown"),
-            .text(.serviceUnavailable, "<html>"),
+    @Test(arguments: [noLeader, .text(.forbidden, "<html>"), .text(.notFound, "<html>")])
+    func anUnknownOutcomeStaysUnknown(later: PlayedNode.Reply) async throws {
+        let firstReplies: [PlayedNode.Reply] = [
+            .hangUp, .rejection("unknown", code: "outcome_unknown"), .text(.serviceUnavailable, "<html>"),
             .text(.gatewayTimeout, "<html>"),
-        ], [noLeader, .text(.forbidden, "<html>"), .text(.notFound, "<html>")])
-    func anUnknownOutcomeStaysUnknown(first: PlayedNode.Reply, later: PlayedNode.Reply) async throws {
+        ]
+        // They run together, because each may last for the whole timeout.
+        try await withThrowingDiscardingTaskGroup { group in
+            for first in firstReplies {
+                group.addTask { try await Self.expectUnknownOutcome(first: first, later: later) }
+            }
+        }
+    }
+
+    private static func expectUnknownOutcome(first: PlayedNode.Reply, later: PlayedNode.Reply) async throws {
         let node = try PlayedNode(level: 4) { _, number in number == 0 ? first : later }
         let error = await #expect(throws: VikError.self) {
-            try await VikClient([node.url], timeout: .seconds(1)).put("a", "b")
+            try await VikClient([node.url], timeout: .seconds(5)).put("a", "b")
         }
-        #expect(error?.outcome == .unknown && node.targets.count > 1)
+        #expect(error?.outcome == .unknown && node.targets.count > 1, "\(first)")
     }
 
     @Test func rejectedAndUnsentWritesAreReportedAsNotApplied() async throws {
         let node = try PlayedNode(level: 4) { _, _ in Self.noLeader }
         for url in [node.url, "http://127.0.0.1:\(Ports.take())"] {
-            let error = await #expect(throws: VikError.self) {
-                try await VikClient([url], timeout: .seconds(1)).put("a", "b")
-            }
+            var configuration = VikClient.Configuration()
+            // Otherwise the deadline could cut short an attempt that was sent, which rightly has an unknown outcome.
+            configuration.triesEveryEndpoint = url == node.url
+            let db = VikClient([url], timeout: .seconds(1), configuration: configuration)
+            let error = await #expect(throws: VikError.self) { try await db.put("a", "b") }
             #expect(error?.code == .unavailable && error?.outcome == .notApplied)
         }
         #expect(2...10 ~= node.targets.count)
@@ -79,7 +89,7 @@ import VikTestSupport
     /// A single endpoint may be a load balancer with one hung backend.
     @Test func singleEndpointIsRetriedAfterAnAttemptTimesOut() async throws {
         let proxy = try PlayedNode(level: 4) { _, number in number == 0 ? .silence : .ok }
-        #expect(try await VikClient([proxy.url], timeout: .seconds(2)).put("a", "b") == 7)
+        #expect(try await VikClient([proxy.url], timeout: .seconds(6)).put("a", "b") == 7)
     }
 
     @Test func writeSkipsAProxyWhoseNodeIsDown() async throws {

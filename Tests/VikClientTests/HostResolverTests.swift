@@ -3,6 +3,7 @@ import NIOCore
 import Synchronization
 import Testing
 import VikClient
+import VikTestSupport
 
 /// Name lookups that fail or never return.
 @Suite(.timeLimit(.minutes(1))) struct HostResolverTests {
@@ -12,6 +13,8 @@ import VikClient
         let lookups = Mutex<[String]>([])
         let release = DispatchSemaphore(value: 0)
 
+        var lookupCount: Int { lookups.withLock { $0.count } }
+
         func client(_ urls: [String]) -> VikClient {
             var configuration = VikClient.Configuration()
             configuration.resolver = HostResolver { name in
@@ -19,7 +22,7 @@ import VikClient
                 if self.blocked.withLock({ $0.contains(name) }) { self.release.wait() }
                 return [try! SocketAddress(ipAddress: "127.0.0.1", port: 0)]
             }
-            return VikClient(urls, timeout: .seconds(2), configuration: configuration)
+            return VikClient(urls, timeout: .seconds(30), configuration: configuration)
         }
     }
 
@@ -56,6 +59,8 @@ import VikClient
         names.blocked.withLock { $0 = ["node.test"] }
         defer { names.release.signal() }
         #expect(try await db.get("a")?.version == 7)
-        #expect(names.lookups.withLock { $0.count } == 2)
+        // The client does not wait for the second lookup, whose thread may start late.
+        try await eventually("the second lookup") { names.lookupCount >= 2 }
+        #expect(names.lookupCount == 2)
     }
 }

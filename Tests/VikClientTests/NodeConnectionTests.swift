@@ -75,7 +75,8 @@ import VikTestSupport
         }
         #expect(error?.message.contains("does not answer") == true)
         let time = try await ContinuousClock().measure { try await loops.shutdownGracefully() }
-        #expect(time < .seconds(2))
+        // TLS would wait five seconds for the close_notify.
+        #expect(time < .seconds(4))
         Task { try await serverLoops.shutdownGracefully() }
     }
 

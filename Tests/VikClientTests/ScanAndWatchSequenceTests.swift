@@ -32,7 +32,9 @@ import VikTestSupport
         var configuration = VikClient.Configuration()
         configuration.triesEveryEndpoint = triesAll
         let urls = [node.url, "http://127.0.0.1:\(Ports.take())"]
-        let db = VikClient(urls, timeout: .milliseconds(300), configuration: configuration)
+        // Unless every endpoint gets a full attempt, the first stream must begin within the timeout.
+        let timeout: Duration = triesAll ? .milliseconds(300) : .seconds(4)
+        let db = VikClient(urls, timeout: timeout, configuration: configuration)
         let error = await #expect(throws: VikError.self) { for try await _ in db.watch(key: "a") {} }
         #expect(error?.code == .gone)
     }

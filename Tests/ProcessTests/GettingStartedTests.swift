@@ -39,7 +39,8 @@ extension ProcessTests {
         }
 
         @Test func theShellExamplesOfTheReadmeSucceed() throws {
-            let cluster = ClusterProcess()
+            // curl does not retry a write that an election interrupts.
+            let cluster = ClusterProcess(flags: ClusterProcess.stableLeaderFlags)
             defer { extendLifetime(cluster) }
             try cluster.start()
             let shell = CommandShell(endpoints: ["http://127.0.0.1:\(cluster.nodes[0].apiPort)"])

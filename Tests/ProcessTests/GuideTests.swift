@@ -5,8 +5,11 @@ import VikTestSupport
 extension ProcessTests {
     /// Runs the guide command by command, in a directory with a link to `vikdb`. As the guide notes, two things differ:
     /// the ports, because several tests may share a machine, and the target of direct writes to the leader, because
-    /// node 1 may not be the leader.
+    /// node 1 may not be the leader. The nodes also get a longer election timeout, because the guide's commands assume
+    /// one leader throughout.
     @Suite struct GuideTests {
+        private static let timing: String = ClusterProcess.stableLeaderFlags.joined(separator: " ")
+
         @Test func everyCommandDoesWhatTheGuideSays() throws {
             let ports = Ports.take(6)
             let commands = GuideCommands(ports: ports)
@@ -16,17 +19,25 @@ extension ProcessTests {
             #expect(symlink(Program.vikdb, directory.path + "/vikdb") == 0)
             let nodes = try commands.starts.enumerated().map { index, command in
                 try ChildProcess(
-                    "/bin/sh", ["-c", "cd \(directory.path) && exec \(command)"],
+                    "/bin/sh", ["-c", "cd \(directory.path) && exec \(command) \(Self.timing)"],
                     logs: "\(directory.path)/node\(index + 1)")
             }
             defer { for node in nodes { node.kill() } }
+            for port in [ports[0], ports[2], ports[4]] {
+                try poll(for: "a ready node at \(port); node 1 logged:\n\(nodes[0].errors)") { () -> Void? in
+                    let readiness = try? HTTPClient(port: port).request("GET", "/readyz")
+                    return readiness?.status == 200 ? () : nil
+                }
+            }
             let leader = try poll(for: "a leader; node 1 logged:\n\(nodes[0].errors)") {
                 [ports[0], ports[2], ports[4]].first { port in
                     (try? HTTPClient(port: port).request("GET", "/cluster/status").json())?.isLeader == true
                 }
             }
             for (index, node) in nodes.enumerated() {
-                #expect(node.errors.contains("Cluster mode enabled"))
+                try poll(for: "the announcement; the log:\n\(node.errors)") { () -> Void? in
+                    node.errors.contains("Cluster mode enabled") ? () : nil
+                }
                 #expect(node.errors.contains("localhost:\(ports[2 * index + 1])"))
             }
 
@@ -100,7 +111,7 @@ extension ProcessTests {
                 "-cluster-secret-file secret -tls-cert-file certs/localhost.pem -tls-key-file certs/localhost.key"
             let nodes = try commands.starts.enumerated().map { index, command in
                 try ChildProcess(
-                    "/bin/sh", ["-c", "cd \(directory.path) && exec \(command) \(flags)"],
+                    "/bin/sh", ["-c", "cd \(directory.path) && exec \(command) \(flags) \(Self.timing)"],
                     logs: "\(directory.path)/node\(index + 1)")
             }
             defer { for node in nodes { node.kill() } }
@@ -111,6 +122,12 @@ extension ProcessTests {
                 write-out = "\n%{http_code}"
                 cacert = "\#(directory.path)/certs/ca.pem"
                 """#, to: directory.path + "/.curlrc")
+            for port in [ports[0], ports[2], ports[4]] {
+                try poll(for: "a ready node at \(port); node 1 logged:\n\(nodes[0].errors)") { () throws -> Void? in
+                    let asked = try finish("curl --fail https://localhost:\(port)/readyz", in: directory.path)
+                    return asked.exit == .code(0) ? () : nil
+                }
+            }
             let leader = try poll(for: "a leader; node 1 logged:\n\(nodes[0].errors)") {
                 try [ports[0], ports[2], ports[4]].first { port in
                     let status = "curl https://localhost:\(port)/cluster/status"

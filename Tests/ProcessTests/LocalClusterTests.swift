@@ -42,10 +42,19 @@ extension ProcessTests {
 
         @Test func everyCommandItPrintsWorks() throws {
             let checkout = try Checkout()
-            let cluster = try checkout.start("exec scripts/run-cluster.sh", logs: "cluster")
+            // The printed commands assume that no election interrupts them.
+            let timing = "VIKDB_FLAG_ELECTION_TIMEOUT=1500-3000"
+            let cluster = try checkout.start("exec env \(timing) scripts/run-cluster.sh", logs: "cluster")
             defer { cluster.signal(SIGTERM) }
             try poll(for: "the banner; there was: \(cluster.output)\(cluster.errors)") {
                 cluster.output.contains("Ctrl-C stops") ? () : nil
+            }
+            // The banner waits only for a leader, and the commands go to the followers too.
+            for offset in [0, 2, 4] {
+                let check = "./vikdb health -endpoints http://localhost:\(checkout.port + offset)"
+                try poll(for: check) { () throws -> Void? in
+                    try checkout.run(check).exit == .code(0) ? () : nil
+                }
             }
             let commands = cluster.output.split(separator: "\n").filter { $0.hasPrefix("  ") }
             let run = try checkout.run("set -e\n" + commands.joined(separator: "\n"))

@@ -5,8 +5,17 @@ import VikTestSupport
 extension ProcessTests {
     /// `-hold-level`, which keeps a downgrade to the previous release possible.
     @Suite struct HeldLevelTests {
-        private static func create(_ key: String, at node: NodeProcess) throws -> Int {
-            try node.client().request("PUT", "/raw/\(key)", body: "", headers: ["If-None-Match: *"]).status
+        /// The status of a conditional write, which level 1 lacks. It is retried while elections get in the way.
+        private static func create(_ prefix: String, in cluster: ClusterProcess) throws -> Int {
+            var attempt = 0
+            return try poll(for: "the outcome of a conditional write") { () throws -> Int? in
+                // An interrupted attempt may have created its key.
+                attempt += 1
+                let target = "/raw/\(prefix)\(attempt)"
+                let client = try cluster.waitForLeader().client()
+                let status = try client.request("PUT", target, body: "", headers: ["If-None-Match: *"]).status
+                return status == 307 || status == 503 ? nil : status
+            }
         }
 
         /// The level is held as long as any node has the flag. Once the level has risen, the flag has no effect.
@@ -29,20 +38,26 @@ extension ProcessTests {
                 let cluster = cluster(holding: held)
                 try cluster.start()
                 sleep(2)
-                let leader = try cluster.waitForLeader()
-                #expect(try Self.create("a", at: leader) == 501)
-                #expect(leader.status()?.level == 1)
+                #expect(try Self.create("a", in: cluster) == 501)
+                let level: Int = try poll(for: "the level") { try cluster.waitForLeader().status()?.level }
+                #expect(level == 1)
                 for node in cluster.nodes { node.kill() }
             }
             let free = cluster(holding: [])
             try free.start()
-            try poll(for: "the next level") { try free.waitForLeader().status()?.level ?? 1 > 1 ? () : nil }
-            #expect(try Self.create("a", at: free.waitForLeader()) == 200)
+            // A level that only the leader has is not committed, so an election could take it back.
+            for node in free.nodes {
+                try poll(for: "the next level at \(node.nodeName)") { () -> Void? in
+                    let level: Int = node.status()?.level ?? 1
+                    return level > 1 ? () : nil
+                }
+            }
+            #expect(try Self.create("a", in: free) == 200)
             for node in free.nodes { node.kill() }
             let late = cluster(holding: [2])
             late.nodes[2].wipe()
             try late.start()
-            #expect(try Self.create("b", at: late.waitForLeader()) == 200)
+            #expect(try Self.create("b", in: late) == 200)
         }
     }
 }

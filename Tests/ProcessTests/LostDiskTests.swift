@@ -67,7 +67,7 @@ extension ProcessTests {
                 _ = try poll(for: "a reason; its log:\n\(again.log)") {
                     again.log.contains("cannot ask a member to join") ? true : nil
                 }
-                #expect(survivor.log.contains("no majority has confirmed the membership"))
+                try survivor.waitForLine("no majority has confirmed the membership")
             case .leaderHasNotNoticed:
                 break
             }
@@ -115,15 +115,20 @@ extension ProcessTests {
             }
             try nodes[0].start()
             try nodes[0].waitUntilReady()
-            let read = try nodes[0].client().request("GET", "/kv/YQ")
+            let read = try poll(for: "a read; its log:\n\(nodes[0].log)") { () throws -> HTTPAnswer? in
+                let answer = try nodes[0].client().request("GET", "/kv/YQ")
+                // An election may make a read fail.
+                return answer.status == 503 ? nil : answer
+            }
             #expect(read.status == 200, "\(read.text); its log:\n\(nodes[0].log)")
             #expect(try nodes[0].members().count == 3)
         }
 
         private static func expectWords(of node: NodeProcess, _ readiness: String, _ logged: String) throws {
-            let text = try #require(node.readiness()).text
-            #expect(text.contains(readiness), "\(text)")
-            #expect(node.log.contains(logged), "\(node.log)")
+            try poll(for: "“\(readiness)” in \(node.readiness()?.text ?? "no answer")") { () -> Void? in
+                node.readiness()?.text.contains(readiness) == true ? () : nil
+            }
+            try node.waitForLine(logged)
         }
 
         /// Checks that no node accepts a write or serves a read for several election timeouts.

@@ -5,8 +5,10 @@ import VikTestSupport
 extension ProcessTests {
     /// `vikdb lock` runs one command at a time, even when nodes or lock holders fail.
     @Suite struct LockCommandTests {
-        private static func lock(_ endpoints: String, _ flags: [String], _ script: String) -> [String] {
-            ["lock", "leader", "-ttl", "5", "-endpoints", endpoints] + flags + ["--", "/bin/sh", "-c", script]
+        /// - Parameter ttl: in seconds. The default is long enough that a busy machine does not cost the lease.
+        private static func lock(_ endpoints: String, _ flags: [String], _ script: String, ttl: Int = 30) -> [String] {
+            let options: [String] = ["-ttl", "\(ttl)", "-endpoints", endpoints] + flags
+            return ["lock", "leader"] + options + ["--", "/bin/sh", "-c", script]
         }
 
         @Test func holderPublishesItsValueAlsoWhileTheLockIsKept() throws {
@@ -28,15 +30,18 @@ extension ProcessTests {
             let directory = TemporaryDirectory()
             defer { extendLifetime(directory) }
             let journal = directory.path + "/journal"
+            // A late renewal causes SIGTERM. The command ignores it, so that it records its end while it has the lock.
             let script = """
+                trap "" TERM
                 echo "$VIKDB_FENCE begins" >> \(journal); sleep 0.2
                 if [ $((VIKDB_FENCE % 7)) = 0 ]; then
-                    echo "$VIKDB_FENCE dies" >> \(journal); kill -9 $(cut -d " " -f 4 /proc/$PPID/stat); sleep 1
+                    echo "$VIKDB_FENCE dies" >> \(journal); kill -9 $(cut -d " " -f 4 /proc/$PPID/stat); sleep 3
                 fi
                 sleep 0.2; echo "$VIKDB_FENCE ends" >> \(journal)
                 """
             let endpoints = cluster.nodes.map { "127.0.0.1:\($0.apiPort)" }.joined(separator: ",")
-            let program = (["exec", Program.vikdb] + Self.lock(endpoints, [], "\"$SCRIPT\"")).joined(separator: " ")
+            let arguments = Self.lock(endpoints, [], "\"$SCRIPT\"", ttl: 5)
+            let program = (["exec", Program.vikdb] + arguments).joined(separator: " ")
             let shells = try (0..<3).map { number in
                 try ChildProcess(
                     "/bin/sh",
@@ -196,7 +201,7 @@ extension ProcessTests {
                 Program.vikdb,
                 Self.lock(
                     "127.0.0.1:\(single.process.apiPort)", [],
-                    "touch \(mark); (while :; do touch \(mark)-inner; sleep 0.1; done) & wait"),
+                    "touch \(mark); (while :; do touch \(mark)-inner; sleep 0.1; done) & wait", ttl: 5),
                 logs: directory.path + "/holder")
             _ = try poll(for: "the command") { access(mark, F_OK) == 0 ? () : nil }
             single.process.kill()

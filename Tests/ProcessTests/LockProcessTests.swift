@@ -133,7 +133,9 @@ extension ProcessTests {
 
         /// The wrapper dies at once. The service needs longer than the lease's time to live.
         @Test func aSlowShutdownKeepsTheLockAndIsNotCutShort() throws {
-            let service = "trap 'sleep 6 && touch clean; exit' TERM; note service; while :; do sleep 0.1; done"
+            // The service outlasts the report of the wait, however late the supervisor writes it.
+            let shutdown = "sleep 6 && until grep -q keeping shell.err; do sleep 0.1; done && touch clean; exit"
+            let service = "trap '\(shutdown)' TERM; note service; while :; do sleep 0.1; done"
             let script = "export SERVICE=\"\(service)\"; exec $LOCK sh -c 'sh -c \"$SERVICE\"; true'"
             let session = try start(script, false, with: lockCommand(ttl: 5))
             let id = try session.process("service")

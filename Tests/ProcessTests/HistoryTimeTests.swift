@@ -62,11 +62,12 @@ extension ProcessTests {
             try cluster.start()
             let endpoints = cluster.nodes.map { "http://\($0.host):\($0.apiPort)" }
             let follower = VikClient([endpoints[0]], timeout: .seconds(2))
-            try await VikClient(endpoints, timeout: .seconds(30)).put("k", "old")
+            let version = try await VikClient(endpoints, timeout: .seconds(30)).put("k", "old")
             try await Task.sleep(for: .seconds(1))
             let patient = VikClient([endpoints[0]], timeout: .seconds(30))
             #expect(try await patient.get("k", at: .time(.now), consistency: .stale)?.value == "old")
 
+            try Self.waitUntilCommitIsSaved(version, at: cluster.nodes[0])
             cluster.nodes[0].kill()
             try await VikClient(endpoints, timeout: .seconds(30)).put("k", "new")
             for node in cluster.nodes.dropFirst() { node.kill() }
@@ -77,6 +78,16 @@ extension ProcessTests {
                 try await follower.get("k", at: .time(.now), consistency: .stale)
             }
             #expect(error?.code == .unavailable)
+        }
+
+        /// A node saves its commit index once a second. If it restarts alone, it applies only the entries up to that.
+        private static func waitUntilCommitIsSaved(_ version: UInt64, at node: NodeProcess) throws {
+            try poll(for: "a saved commit index of \(version)") { () throws -> Void? in
+                let dump = try Finished(Program.vikdb, ["dump", node.directory + "/wal/hard-state"])
+                let saved: [UInt64] = dump.output.matches(of: /commit index ([0-9]+)/).compactMap { UInt64($0.1) }
+                let newest: UInt64 = saved.max() ?? 0
+                return newest >= version ? () : nil
+            }
         }
     }
 }

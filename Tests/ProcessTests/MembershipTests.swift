@@ -21,7 +21,7 @@ extension ProcessTests {
                     flags: [
                         "-node-id", "node\(index + 1)", index < 3 ? "-cluster" : "-join", founders,
                         "-replication-port", "\(port.replication)",
-                    ])
+                    ] + ClusterProcess.stableLeaderFlags)
             }
             let cluster = ClusterProcess(nodes, in: directory)
             defer { extendLifetime(cluster) }
@@ -193,7 +193,7 @@ extension ProcessTests {
         /// A founder is removed and re-added, so its member id no longer matches its `-cluster` entry. It detects this
         /// automatically: while running, after losing its disk, and after downtime.
         @Test func founderThatIsRemovedAndAddedAgainRejoins() throws {
-            let cluster = ClusterProcess()
+            let cluster = ClusterProcess(flags: ClusterProcess.stableLeaderFlags)
             defer { extendLifetime(cluster) }
             try cluster.start()
             let leader = try cluster.waitForLeader()

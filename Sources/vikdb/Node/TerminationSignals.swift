@@ -47,7 +47,7 @@ struct TerminationSignals: Sendable {
         let watcherEnd = OneTimeEvent()
         // If the system cannot create a thread, `body` runs unwatched.
         let isWatched = DetachedThread.run {
-            while !isOver.wait(atMost: .zero) { Self.endIfSignalled(within: Self.pollInterval) }
+            Self.endIfSignalled(before: isOver)
             watcherEnd.signal()
         }
         defer {
@@ -57,10 +57,17 @@ struct TerminationSignals: Sendable {
         return try body()
     }
 
-    private static func endIfSignalled(within limit: TimeAmount) {
-        guard let number = stopSignals.wait(atMost: limit) else { return }
-        let name = number == SIGINT ? "SIGINT" : "SIGTERM"
-        StandardError.end("vikdb: stopped by \(name) before the node had started", status: EXIT_SUCCESS)
+    private static func endIfSignalled(before endOfStep: OneTimeEvent) {
+        while !endOfStep.wait(atMost: .zero) {
+            guard let number = stopSignals.wait(atMost: pollInterval) else { continue }
+            if endOfStep.wait(atMost: .zero) {
+                // The node may be serving already, so the signal is left pending for an orderly stop.
+                kill(getpid(), number)
+                return
+            }
+            let name = number == SIGINT ? "SIGINT" : "SIGTERM"
+            StandardError.end("vikdb: stopped by \(name) before the node had started", status: EXIT_SUCCESS)
+        }
     }
 
     /// Makes ``wait(whenHungUp:)`` return as if SIGTERM had arrived.

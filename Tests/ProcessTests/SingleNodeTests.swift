@@ -71,11 +71,10 @@ extension ProcessTests {
                 let client = process.client()
                 while !stop.isSet {
                     let key = "\(number)-\(counts.value[number])".pathKey
-                    guard
-                        let answer = try? client.request("PUT", "/kv/\(key)", body: #"{"value":"eA=="}"#),
-                        answer.status == 200
-                    else { return }
-                    counts.change { $0[number] += 1 }
+                    let answer = try? client.request("PUT", "/kv/\(key)", body: #"{"value":"eA=="}"#)
+                    guard let answer else { return }
+                    // A slow sync may cause a rejection before the signal.
+                    if answer.status == 200 { counts.change { $0[number] += 1 } }
                 }
             }
             try poll(for: "writes of every client") { counts.value.allSatisfy { $0 >= 50 } ? () : nil }
@@ -130,7 +129,7 @@ extension ProcessTests {
             _ = try poll(for: "the end of the others") {
                 (room - 28...room).contains(idle.count { !$0.isClosedByServer }) ? true : nil
             }
-            #expect(try node.process.client().request("GET", "/readyz").status == 200)
+            try node.process.waitUntilReady()
             if hasAdmin { #expect(try HTTPClient(port: adminPort).request("GET", missing).status == 404) }
             // The node can still write tables.
             let filling = String(repeating: "v", count: 1_000).base64

@@ -6,7 +6,9 @@ import Synchronization
 /// reserved.
 package enum Ports {
     private static let blockSize = 100
-    private static let blocks = Array(stride(from: 20_000, to: 32_000, by: blockSize))
+    /// `vikbench` picks its ports from 20000 up, without a reservation. And no port here contains one that tests replace
+    /// in the manual's commands, such as 8080.
+    private static let blocks = Array(stride(from: 12_000, to: 18_000, by: blockSize))
     private static let unused = Mutex(0..<0)
 
     package static func take(_ count: Int) -> [Int] {
@@ -20,7 +22,7 @@ package enum Ports {
                     if isFree(port) { return port }
                 }
                 guard let block = blocks.shuffled().first(where: { Reservation.claim("ports-\($0)") }) else {
-                    preconditionFailure("no port between 20000 and 31999 is free")
+                    preconditionFailure("no port between 12000 and 17999 is free")
                 }
                 unused = block..<block + blockSize
             }

@@ -27,10 +27,8 @@ struct GuideCommands {
             }
         }
         for (offset, port) in ports.enumerated() {
-            // Mark each replacement, because it may itself look like one of the guide's ports.
-            commands = commands.map { $0.replacing("808\(offset)", with: "<\(port)>") }
+            commands = commands.map { $0.replacing("808\(offset)", with: "\(port)") }
         }
-        commands = commands.map { $0.replacing("<", with: "").replacing(">", with: "") }
         starts = commands.filter { $0.hasPrefix("./vikdb ") }
         curls = commands.filter { $0.hasPrefix("curl ") }
     }

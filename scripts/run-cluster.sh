@@ -15,7 +15,7 @@ fi
 readonly apis=("$port" "$((port + 2))" "$((port + 4))")
 readonly cluster=localhost:$((port + 1)),localhost:$((port + 3)),localhost:$((port + 5))
 if [ "$port" = 8080 ]; then data=data; else data=data/$port; fi
-readonly data start_seconds=30 stop_seconds=10
+readonly data start_seconds=30 follower_seconds=10 stop_seconds=10
 
 # Prints "PORT INODE" for each of the six ports that somebody listens on.
 taken_ports() {
@@ -151,6 +151,14 @@ until leader=$(leader); do
     [ "$SECONDS" -lt "$deadline" ] ||
         give_up "No leader was elected within $start_seconds s; the end of the logs:" "$data"/node?.log
     sleep 0.1
+done
+
+is_ready() { curl -fs -m 1 --noproxy '*' -o /dev/null "http://localhost:${apis[$1]}/readyz"; }
+
+# The commands below go to every node. One that stays unready does not keep the others from serving.
+deadline=$((SECONDS + follower_seconds))
+for index in 0 1 2; do
+    while is_running "$index" && ! is_ready "$index" && [ "$SECONDS" -lt "$deadline" ]; do sleep 0.1; done
 done
 
 endpoint=

@@ -49,13 +49,6 @@ extension ProcessTests {
             try poll(for: "the banner; there was: \(cluster.output)\(cluster.errors)") {
                 cluster.output.contains("Ctrl-C stops") ? () : nil
             }
-            // The banner waits only for a leader, and the commands go to the followers too.
-            for offset in [0, 2, 4] {
-                let check = "./vikdb health -endpoints http://localhost:\(checkout.port + offset)"
-                try poll(for: check) { () throws -> Void? in
-                    try checkout.run(check).exit == .code(0) ? () : nil
-                }
-            }
             let commands = cluster.output.split(separator: "\n").filter { $0.hasPrefix("  ") }
             let run = try checkout.run("set -e\n" + commands.joined(separator: "\n"))
             #expect(run.exit == .code(0), "\(run.text)")

@@ -1,3 +1,4 @@
+import gc
 import socket
 import threading
 
@@ -6,7 +7,6 @@ from support import HANG_UP, PATIENCE, Reply, endpoints_from, failure, relay, su
 
 import vikdb
 from vikdb import _keeper, _recipe
-from vikdb._router import Pool
 
 
 @pytest.mark.parametrize("fault", ["kill", "freeze"])
@@ -115,5 +115,13 @@ def test_a_release_that_fails_is_a_warning(fake_node, caplog):
     assert "could not revoke lease 7" in caplog.text
 
 
-def test_a_pool_whose_creation_was_interrupted_can_be_collected():
-    Pool.__new__(Pool).__del__()
+def test_a_client_in_a_garbage_cycle_closes_its_connections_without_a_warning(cluster, key, recwarn):
+    gc.collect()
+    cycle = [vikdb.Client(cluster.endpoints, timeout=PATIENCE)]
+    cycle.append(cycle)
+    # The client ages, so that the collector reaches its younger socket first.
+    gc.collect(0)
+    cycle[0].get(key)
+    del cycle
+    gc.collect()
+    assert [str(warning.message) for warning in recwarn] == []

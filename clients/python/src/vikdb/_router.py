@@ -2,6 +2,7 @@
 
 import copy
 import ssl
+import weakref
 from collections import deque
 from dataclasses import dataclass
 
@@ -21,9 +22,11 @@ class Pool:
 
     def __init__(self, endpoints: list[Endpoint]) -> None:
         self._idle = {endpoint: deque[Connection]() for endpoint in endpoints}
+        # Unlike `__del__`, this keeps the sockets out of a garbage cycle, where they could be finalized first.
+        weakref.finalize(self, _close_all, self._idle)
 
     def take(self, endpoint: Endpoint) -> Connection | None:
-        while connection := self._pop(endpoint):
+        while connection := _pop(self._idle[endpoint]):
             if connection.is_usable:
                 return connection
             connection.close()
@@ -37,20 +40,20 @@ class Pool:
             connection.close()
 
     def close(self) -> None:
-        for endpoint in self._idle:
-            while connection := self._pop(endpoint):
-                connection.close()
+        _close_all(self._idle)
 
-    def __del__(self) -> None:
-        # Ctrl-C may have interrupted `__init__`.
-        if hasattr(self, "_idle"):
-            self.close()
 
-    def _pop(self, endpoint: Endpoint) -> Connection | None:
-        try:
-            return self._idle[endpoint].pop()
-        except IndexError:
-            return None
+def _close_all(idle: dict[Endpoint, deque[Connection]]) -> None:
+    for connections in idle.values():
+        while connection := _pop(connections):
+            connection.close()
+
+
+def _pop(connections: deque[Connection]) -> Connection | None:
+    try:
+        return connections.pop()
+    except IndexError:
+        return None
 
 
 @dataclass

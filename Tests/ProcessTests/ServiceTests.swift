@@ -104,8 +104,6 @@ extension ProcessTests {
             defer { node.kill() }
             try node.start()
             try node.waitUntilReady()
-            // A signal that comes before this line may end the startup, without a shutdown.
-            try node.waitForLine("API listening")
             let starter = try #require(node.processID)
             let first = try #require(Self.children(of: starter).first)
             try poll(for: "the end of all orphans") { Self.children(of: first).isEmpty ? () : nil }

@@ -96,6 +96,21 @@ extension ProcessTests {
             }
         }
 
+        @Test func signalRightAfterTheFirstWriteCausesAnOrderlyStop() throws {
+            let node = try SingleNode()
+            defer { extendLifetime(node) }
+            try node.stop()
+            for _ in 0..<10 {
+                try node.process.start()
+                try poll(everyMilliseconds: 1, for: "the first write") { () -> Void? in
+                    let answer = try? node.process.client().request("PUT", "/raw/key", body: "x")
+                    return answer?.status == 200 ? () : nil
+                }
+                try node.stop()
+                #expect(!node.process.log.contains("before the node had started"), "\(node.process.log)")
+            }
+        }
+
         /// Idle clients on all listeners share a budget derived from the file descriptor limit. The remaining
         /// descriptors are reserved for the node, probes and operators.
         @Test(arguments: [(640, 128, false), (960, 448, true)])

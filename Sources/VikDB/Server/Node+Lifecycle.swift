@@ -22,9 +22,10 @@ extension Node {
     ///   - whenReplaced: called once, on the node's loop, if the cluster knows this node under a different member id,
     ///     or knows it while its empty store would bootstrap a cluster. The node must restart and ask the given members
     ///     for its identity.
+    ///   - beforeServing: called when nothing can fail any more, before the first request reaches the node.
     package static func start(
         _ settings: NodeSettings, stores: OpenedStores, api: ClientAPI, joined: JoinedMember?, logger: Logger,
-        whenReplaced: @escaping @Sendable ([HostPort]) -> Void = { _ in }
+        whenReplaced: @escaping @Sendable ([HostPort]) -> Void = { _ in }, beforeServing: () -> Void = {}
     ) throws(StartError) -> Node {
         let nodeGroup = MultiThreadedEventLoopGroup(numberOfThreads: 1)
         let executor = ThreadExecutor()
@@ -52,6 +53,7 @@ extension Node {
                 api: api, certificates: CertificatesInUse(api: settings.apiCredentials, peers: peerCredentials),
                 nodeGroup: nodeGroup, loop: loop, ended: ended.futureResult)
             eventLoop.execute { [weak node] in loop.value.describe = { node?.text(about: $0) } }
+            beforeServing()
             api.serve(
                 node, announcedAs: identity.member.apiAddress.authority, alsoAt: own.address?.description)
             if let address = own.address, peerCredentials == nil {

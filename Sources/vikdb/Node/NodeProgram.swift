@@ -120,9 +120,11 @@ enum NodeProgram {
             }
             if joined == nil { return nil }
         }
-        return try signals.endingWhile { () throws(StartError) in
+        let serving = OneTimeEvent()
+        return try signals.endingWhile(until: serving) { () throws(StartError) in
             try Node.start(
-                settings, stores: stores, api: api, joined: joined, logger: logger, whenReplaced: whenReplaced)
+                settings, stores: stores, api: api, joined: joined, logger: logger, whenReplaced: whenReplaced,
+                beforeServing: { serving.signal() })
         }
     }
 

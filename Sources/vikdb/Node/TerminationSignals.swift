@@ -42,8 +42,11 @@ struct TerminationSignals: Sendable {
 
     /// Runs a startup step, which is slow if the log is large and never returns if a disk hangs. Meanwhile SIGTERM or
     /// SIGINT terminates the process immediately, since the node has made no promises yet.
-    func endingWhile<Result>(_ body: () throws(StartError) -> Result) throws(StartError) -> Result {
-        let isOver = OneTimeEvent()
+    ///
+    /// - Parameter isOver: `body` signals it before it lets the node make a promise. Later signals stay pending.
+    func endingWhile<Result>(
+        until isOver: OneTimeEvent = OneTimeEvent(), _ body: () throws(StartError) -> Result
+    ) throws(StartError) -> Result {
         let watcherEnd = OneTimeEvent()
         // If the system cannot create a thread, `body` runs unwatched.
         let isWatched = DetachedThread.run {

@@ -6,8 +6,8 @@ import Synchronization
 /// reserved.
 package enum Ports {
     private static let blockSize = 100
-    /// `vikbench` picks its ports from 20000 up, without a reservation. And no port here contains one that tests replace
-    /// in the manual's commands, such as 8080.
+    /// `vikbench` picks its ports from 20000 up, without a reservation. And no port here contains one that tests
+    /// replace in the manual's commands, such as 8080.
     private static let blocks = Array(stride(from: 12_000, to: 18_000, by: blockSize))
     private static let unused = Mutex(0..<0)
 

@@ -83,7 +83,7 @@ import VikWire
         #expect(codec.rejects(ByteBuffer(bytes: [0x78]), 1 << 30))
     }
 
-    @Test func garbageIsRejected() throws {
+    @Test func damagedCompressedChunkIsRejected() throws {
         var random = Seeds.announced()
         let codec = Codec()
         let raw = ByteBuffer(bytes: (0..<2_000).map { UInt8($0 / 8 % 256) })

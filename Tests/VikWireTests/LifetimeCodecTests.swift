@@ -36,7 +36,8 @@ import VikWire
     @Test(arguments: [
         ClockEntry(served: .zero),
         ClockEntry(
-            served: .seconds(70), due: [Deadline(60_000, .key(key)), Deadline(.init(rawValue: .max >> 4), .lease(812))]),
+            served: .seconds(70),
+            due: [Deadline(60_000, .key(key)), Deadline(.init(rawValue: .max >> 4), .lease(812))]),
     ])
     func whatTheClockSays(_ entry: ClockEntry) throws {
         let encoded = entry.encoded()

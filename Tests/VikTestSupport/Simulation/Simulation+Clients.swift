@@ -204,7 +204,8 @@ extension Simulation {
                 }
             guard isCommitted else {
                 return fail(
-                    "write \(reply.requestID) was answered by \(result) at entry \(version), which is not what was committed"
+                    "write \(reply.requestID) was answered by \(result) at entry \(version), "
+                        + "which is not what was committed"
                 )
             }
             if version <= request.floor { fail("write \(reply.requestID) is older than what was known before it") }

@@ -16,8 +16,8 @@ enum StoreTexts {
     }
 
     static func rejected(by nodeName: String, timeout: NodeDuration) -> String {
-        "\(nodeName) refuses this node: other directories are on record for this member. If this machine was replaced, stop "
-            + "it; if these are the right directories, they are accepted once the others have been silent for "
+        "\(nodeName) refuses this node: other directories are on record for this member. If this machine was replaced, "
+            + "stop it; if these are the right directories, they are accepted once the others have been silent for "
             + "\(timeout.seconds) s (\(guide))"
     }
 
@@ -26,14 +26,14 @@ enum StoreTexts {
         case .acknowledged(let index, let durable, let leader, let term):
             return
                 "this node acknowledged entries up to \(index) to \(members.nodeName(of: leader)), which leads in term "
-                + "\(term), and its log ends at \(durable): its directories are an older copy, or its disk has lost what "
-                + "was synced. It must not keep using them; see \(guide) to recover it"
+                + "\(term), and its log ends at \(durable): its directories are an older copy, or its disk has lost "
+                + "what was synced. It must not keep using them; see \(guide) to recover it"
         case .committed(let index, let term, let leaderTerm, let leader):
             let other = leaderTerm == 0 ? "no such entry" : "one of term \(leaderTerm)"
             return
-                "entry \(index) of term \(term) is committed here, and \(members.nodeName(of: leader)), which leads, has "
-                + "\(other): a majority has lost acknowledged writes, perhaps because older copies of directories were "
-                + "restored. Keep these directories, they may hold the only copy; see \(guide) for the next steps"
+                "entry \(index) of term \(term) is committed here, and \(members.nodeName(of: leader)), which leads, "
+                + "has \(other): a majority has lost acknowledged writes, perhaps because older copies of directories "
+                + "were restored. Keep these directories, they may hold the only copy; see \(guide) for the next steps"
         }
     }
 }

@@ -1,12 +1,15 @@
+import asyncio
 import gc
 import socket
 import threading
+import weakref
 
 import pytest
 from support import HANG_UP, PATIENCE, Reply, endpoints_from, failure, relay, success
 
 import vikdb
 from vikdb import _keeper, _recipe
+from vikdb._router import Pool
 
 
 @pytest.mark.parametrize("fault", ["kill", "freeze"])
@@ -115,8 +118,26 @@ def test_a_release_that_fails_is_a_warning(fake_node, caplog):
     assert "could not revoke lease 7" in caplog.text
 
 
-def test_a_client_in_a_garbage_cycle_closes_its_connections_without_a_warning(cluster, key, recwarn):
+def test_a_pool_whose_creation_was_interrupted_can_be_collected():
+    Pool.__new__(Pool).__del__()
+
+
+def test_a_client_that_its_event_loop_refers_to_can_be_collected(cluster, key):
+    async def use():
+        db = vikdb.AsyncClient(cluster.endpoints, timeout=PATIENCE)
+        asyncio.get_running_loop().set_exception_handler(lambda *_: db)
+        await db.get(key)
+        return weakref.ref(db)
+
+    client = asyncio.run(use())
     gc.collect()
+    assert client() is None
+
+
+def test_a_client_in_a_garbage_cycle_closes_its_connections_without_a_warning(cluster, key, recwarn):
+    # The garbage of earlier tests does not count.
+    gc.collect()
+    recwarn.clear()
     cycle = [vikdb.Client(cluster.endpoints, timeout=PATIENCE)]
     cycle.append(cycle)
     # The client ages, so that the collector reaches its younger socket first.

@@ -5,6 +5,7 @@ import errno
 import os
 import socket
 import ssl
+import weakref
 import threading
 from collections.abc import Callable
 from concurrent.futures import Future
@@ -43,6 +44,14 @@ def rejects_certificate(error: OSError) -> bool:
     return "_ALERT_" in reason and ("CERTIFICATE" in reason or "UNKNOWN_CA" in reason)
 
 
+def _finalize_last(sock: socket.socket, owner: object) -> None:
+    """Lets a forgotten pool close the socket before the socket's own finalizer warns that it is open.
+
+    The objects of a garbage cycle are finalized in any order. A reference from outside keeps the socket out of it.
+    """
+    weakref.finalize(owner, lambda _: None, sock)
+
+
 class Connection:
     """Every failure is an OSError. After one, or after a cancellation, the owner must close the connection."""
 
@@ -69,6 +78,7 @@ class Connection:
         except BaseException:
             connection.close()
             raise
+        _finalize_last(connection._socket, owner=connection)
         return connection
 
     async def send(self, method: str, target: str, headers: dict[str, str], body: bytes, limit: Limit) -> None:

@@ -2,7 +2,6 @@
 
 import copy
 import ssl
-import weakref
 from collections import deque
 from dataclasses import dataclass
 
@@ -22,11 +21,9 @@ class Pool:
 
     def __init__(self, endpoints: list[Endpoint]) -> None:
         self._idle = {endpoint: deque[Connection]() for endpoint in endpoints}
-        # Unlike `__del__`, this keeps the sockets out of a garbage cycle, where they could be finalized first.
-        weakref.finalize(self, _close_all, self._idle)
 
     def take(self, endpoint: Endpoint) -> Connection | None:
-        while connection := _pop(self._idle[endpoint]):
+        while connection := self._pop(endpoint):
             if connection.is_usable:
                 return connection
             connection.close()
@@ -40,20 +37,20 @@ class Pool:
             connection.close()
 
     def close(self) -> None:
-        _close_all(self._idle)
+        for endpoint in self._idle:
+            while connection := self._pop(endpoint):
+                connection.close()
 
+    def __del__(self) -> None:
+        # Ctrl-C may have interrupted `__init__`.
+        if hasattr(self, "_idle"):
+            self.close()
 
-def _close_all(idle: dict[Endpoint, deque[Connection]]) -> None:
-    for connections in idle.values():
-        while connection := _pop(connections):
-            connection.close()
-
-
-def _pop(connections: deque[Connection]) -> Connection | None:
-    try:
-        return connections.pop()
-    except IndexError:
-        return None
+    def _pop(self, endpoint: Endpoint) -> Connection | None:
+        try:
+            return self._idle[endpoint].pop()
+        except IndexError:
+            return None
 
 
 @dataclass

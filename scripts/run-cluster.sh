@@ -158,8 +158,16 @@ is_ready() { curl -fs -m 1 --noproxy '*' -o /dev/null "http://localhost:${apis[$
 # The commands below go to every node. One that stays unready does not keep the others from serving.
 deadline=$((SECONDS + follower_seconds))
 for index in 0 1 2; do
-    while is_running "$index" && ! is_ready "$index" && [ "$SECONDS" -lt "$deadline" ]; do sleep 0.1; done
+    until is_ready "$index"; do
+        if ! is_running "$index" || [ "$SECONDS" -ge "$deadline" ]; then
+            echo "node$((index + 1)) is not ready; ./$data/node$((index + 1)).log may say why."
+            break
+        fi
+        sleep 0.1
+    done
 done
+# Another node may lead by now.
+if latest=$(leader); then leader=$latest; fi
 
 endpoint=
 [ "$port" = 8080 ] || endpoint="  export VIKDB_ENDPOINTS=http://localhost:$port"$'\n'

@@ -25,7 +25,9 @@ extension ProcessTests {
                 defer { disk.end(at: leader) }
                 try takeovers.waitForWrite(at: others, "\(round)")
                 usleep(500_000)
-                try poll(for: "\(leader.nodeName) stepping down") { leader.status()?.isLeader == false ? () : nil }
+                try poll(within: 10, for: "\(leader.nodeName) stepping down") {
+                    leader.status()?.isLeader == false ? () : nil
+                }
 
                 let last = try poll(for: "the next leader's last index") {
                     try cluster.waitForLeader(among: others).status()?.lastIndex

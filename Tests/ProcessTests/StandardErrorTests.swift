@@ -43,7 +43,9 @@ extension ProcessTests {
                 try cluster.putAtLeader("/kv/\("key".pathKey)", body: body)
                 let answer = try get("/kv/\("key".pathKey)")
                 #expect(try answer.json().value == "value\(rounds)".base64, "\(answer.text)")
-                for probe in ["/livez", "/readyz", "/health"] {
+                // Only a loop that is blocked for seconds fails this probe, so it is not repeated.
+                #expect(try client.request("GET", "/livez").status == 200)
+                for probe in ["/readyz", "/health"] {
                     let answer = try get(probe)
                     #expect(answer.status == 200, "\(probe): \(answer.text)")
                 }

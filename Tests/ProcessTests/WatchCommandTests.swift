@@ -111,6 +111,25 @@ extension ProcessTests {
             #expect(times[25] < .milliseconds(150))
         }
 
+        @Test func watchWithoutAStartingPointReportsOnlyLaterChanges() throws {
+            let single = try SingleNode()
+            let directory = TemporaryDirectory()
+            defer { extendLifetime((single, directory)) }
+            let client = single.process.client()
+            #expect(try client.request("PUT", "/raw/earlier", body: "x").status == 200)
+            let watcher = try ChildProcess(
+                Program.vikdb, ["watch", "-limit", "1", "-endpoints", "127.0.0.1:\(single.process.apiPort)"],
+                logs: directory.path + "/watch")
+            defer { watcher.kill() }
+            // Nothing shows when the watch has begun, so the write is repeated.
+            try poll(for: "a change") { () throws -> Void? in
+                _ = try client.request("PUT", "/raw/later", body: "x")
+                return watcher.output.isEmpty ? nil : ()
+            }
+            #expect(try watcher.wait() == .code(0))
+            #expect(watcher.output.contains("later") && !watcher.output.contains("earlier"), "\(watcher.output)")
+        }
+
         @Test func commandsRunForEachChange() throws {
             let single = try SingleNode()
             defer { extendLifetime(single) }

@@ -26,8 +26,13 @@ extension ProcessTests {
             let order = Shared<[Int]>([])
             var waiters: [Task<Void, any Error>] = []
             for number in 0..<40 {
-                waiters.append(
-                    Task { try await newClient().withLock("lock") { _ in order.change { $0.append(number) } } })
+                let waiter = Task {
+                    // No renewal falls due, which would add to the cost.
+                    try await newClient().withLock("lock", ttl: .seconds(3_600)) { _ in
+                        order.change { $0.append(number) }
+                    }
+                }
+                waiters.append(waiter)
                 try await waitForTickets(number + 1)
             }
             waiters[20].cancel()
@@ -35,7 +40,8 @@ extension ProcessTests {
             let before = try await db.delete("lock")
             for waiter in waiters { _ = await waiter.result }
             #expect(order.value == Array(0..<20) + Array(21..<40))
-            // A transaction and a revocation each. Waking them all would take some 800.
+            // A transaction and a revocation each, and some checks for stalled waiters if the machine is slow. Waking
+            // them all would take some 800.
             let entries = try await db.put("mark", "") - before
             #expect(entries < 200)
             #expect(try await db.scan().count() == 1)

@@ -24,7 +24,10 @@ COMPUTING_MODULES = ("RaftTests", "SimulationTests", "StoreTests", "VikWireTests
 # Each suite of these modules gets a process of its own.
 SUITE_BY_SUITE_MODULES = ("ProcessTests", "VikClientTests")
 # Suites that assert how long something takes, or that no election happens.
-TIMING_SUITES = re.compile(r"(Gateway(Socket|Forwarding)|HungLoop|Transport\w*|JoinClient|UnreadResponse|Watch)Tests")
+TIMING_SUITES = re.compile(
+    r"(Gateway(Socket|Forwarding)|HungLoop|Transport\w*|JoinClient|UnreadResponse|Watch"
+    r"|Lock(Queue|Process)|Restart)Tests"
+)
 # The slowest suites start first, so that none is left running alone.
 SLOW_SUITES = re.compile(
     r"ContinuousBackup|SnapshotCatchUp|Recipe|Membership|SwiftClient|BackupAndRecovery|StorageBenchmark|Lock|Undo"

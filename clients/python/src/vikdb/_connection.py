@@ -5,8 +5,8 @@ import errno
 import os
 import socket
 import ssl
-import weakref
 import threading
+import weakref
 from collections.abc import Callable
 from concurrent.futures import Future
 from dataclasses import dataclass

@@ -21,6 +21,7 @@ import time
 from functools import partial
 
 import history
+import layout
 import leases
 import tokens
 import undo
@@ -70,7 +71,6 @@ class Page:
         self.browser.open(self.url)
 
     def wait_for_charts(self):
-        """They appear with the second poll and move everything below them, so a click could miss until then."""
         self.wait("#charts", "Commits")
 
     def load(self):
@@ -365,6 +365,8 @@ def fits_a_phone(page, cluster, images):
 def check(options, page, cluster):
     for key, value in entries():
         put(cluster.wait_for_leader(), key.encode(), value.encode())
+    report(page, layout.charts_appear_with_the_first_poll, cluster)
+    report(page, layout.charts_keep_their_height, cluster)
     page.browser.resize(*DESKTOP)
     page.load()
     with Load(cluster.nodes):

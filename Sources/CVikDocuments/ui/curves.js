@@ -93,9 +93,10 @@ export class Curves {
     add({ time, members }) {
         const metrics = new Map(members.filter((member) => member.metrics)
             .map((member) => [member.node_id, member.metrics]));
-        const then = this.#readings.findLast((reading) => time - reading.time >= stretch) ?? this.#readings[0];
-        this.#readings = [...this.#readings.filter((reading) => time - reading.time < 2 * stretch), { time, metrics }];
-        if (!then) return;
+        const readings = [...this.#readings, { time, metrics }];
+        // The first reading is compared with itself, so that the charts take their space before anyone aims a click.
+        const then = readings.findLast((reading) => time - reading.time >= stretch) ?? readings[0];
+        this.#readings = readings.filter((reading) => time - reading.time < 2 * stretch);
         this.#first ??= time;
         this.#now = time;
         const both = [...metrics].filter(([name]) => then.metrics.has(name))

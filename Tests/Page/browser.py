@@ -11,6 +11,22 @@ import time
 ELEMENT = "element-6066-11e4-a52e-4f735466cecf"
 TAB, ENTER, END, CONTROL, NO_MODIFIER = "\ue004", "\ue007", "\ue010", "\ue009", "\ue000"
 
+# Clicks as a user could, or returns what prevents it. WebDriver's own click aims first and presses later, so it misses
+# without an error if the page moves in between. This script is one task, during which nothing moves.
+CLICK = """
+    const [selector, label] = arguments;
+    const target = [...document.querySelectorAll(selector)]
+        .find((element) => label === null || (element.innerText === label && element.checkVisibility()));
+    if (!target?.checkVisibility()) return 'it is not shown';
+    if (target.disabled) return 'it is disabled';
+    target.scrollIntoView({ block: 'nearest' });
+    const { x, y, width, height } = target.getBoundingClientRect();
+    const topmost = document.elementFromPoint(x + width / 2, y + height / 2);
+    if (!target.contains(topmost)) return `it is covered by ${topmost?.cloneNode().outerHTML}`;
+    target.focus();
+    target.click();
+"""
+
 
 class WebDriverError(Exception):
     pass
@@ -88,8 +104,14 @@ class Browser:
         found = self.command("POST", "/element", {"using": "css selector", "value": selector})
         return f"/element/{found[ELEMENT]}"
 
-    def click(self, selector):
-        self.command("POST", f"{self._element(selector)}/click", {})
+    def click(self, selector, label=None):
+        """Clicks the first matching element, or the one whose text is `label`, as soon as a user could."""
+        deadline = time.monotonic() + 30
+        while obstacle := self.run(CLICK, selector, label):
+            if time.monotonic() > deadline:
+                target = selector if label is None else f"“{label}” in {selector}"
+                raise WebDriverError(f"could not click {target} in 30 s: {obstacle}")
+            time.sleep(0.05)
 
     def type(self, selector, text):
         """Replaces the contents of a field."""

@@ -50,15 +50,6 @@ ROUND_TRIPS = r"""
     });
 """
 
-# Returns whether the button was there to be pressed.
-PRESS = """
-    const [selector, label] = arguments;
-    const button = [...document.querySelectorAll(selector)]
-        .find((button) => button.innerText === label && button.checkVisibility());
-    button?.click();
-    return button !== undefined;
-"""
-
 
 class Page:
     """The actions and queries that the checks perform on the page."""
@@ -102,8 +93,8 @@ class Page:
         wait_for(f"“{text}” in {selector}", lambda: text in self.text(selector), PATIENCE)
 
     def press(self, selector, label):
-        """Presses the button with this text, even while it is moving."""
-        wait_for(f"a button “{label}”", lambda: self.browser.run(PRESS, f"{selector} button", label), PATIENCE)
+        """Presses the button with this text."""
+        self.browser.click(f"{selector} button", label)
 
     def wait_for_dialog_to_close(self):
         wait_for("the end of the dialog", lambda: self.count("dialog[open]") == 0, PATIENCE)

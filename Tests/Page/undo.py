@@ -74,7 +74,6 @@ def overwrite(node, prefix, count):
 def open_dialog(page, prefix):
     page.browser.run("document.querySelector('#history').close()")
     page.browser.type("#prefix", prefix + ENTER)
-    # The new list moves this button when it arrives.
     page.press("#folder-actions", "Undo…")
 
 
@@ -84,8 +83,7 @@ def show_plan(page, point, notice="This is the plan"):
 
 
 def carry_out_plan(page):
-    # The differences move this button as they are added.
-    page.press("#history", page.text("#history-action"))
+    page.browser.click("#history-action")
 
 
 def run_case(page, node, prefix, case):

@@ -18,6 +18,7 @@ import os
 import signal
 import sys
 import time
+import traceback
 from functools import partial
 
 import history
@@ -90,7 +91,8 @@ class Page:
         return self.browser.run("return document.querySelectorAll(arguments[0]).length", selector)
 
     def wait(self, selector, text):
-        wait_for(f"“{text}” in {selector}", lambda: text in self.text(selector), PATIENCE)
+        wait_for(f"“{text}” in {selector}", lambda: text in self.text(selector), PATIENCE,
+                 lambda: f"; it shows {self.text(selector)[:500]!r}")
 
     def press(self, selector, label):
         """Presses the button with this text."""
@@ -430,9 +432,12 @@ def main():
         page = Page(browser, options.base or f"http://127.0.0.1:{cluster.nodes[0].api}/ui")
         try:
             check(options, page, cluster)
-        except (AssertionError, WebDriverError, SystemExit) as error:
+        except (AssertionError, OSError, ValueError, WebDriverError, SystemExit):
+            # CI keeps only this output, so it must explain the failure without the screenshot.
+            print(*(node.report() for node in cluster.nodes), sep="\n", flush=True)
+            traceback.print_exc()
             browser.screenshot(f"{options.images}/failed.png")
-            sys.exit(f"The page check failed: {error}\nScreenshot: {options.images}/failed.png")
+            sys.exit(f"The page check failed. Screenshot: {options.images}/failed.png")
 
 
 if __name__ == "__main__":

@@ -78,6 +78,11 @@ class Browser:
             "goog:chromeOptions": {"args": arguments}, "goog:loggingPrefs": {"browser": "ALL"},
             "unhandledPromptBehavior": "ignore"}}})
         self.session = f"/session/{answer['sessionId']}"
+        # Without a GPU, the page's animation takes a third of a core from the nodes.
+        self._prefer_motion("reduce")
+
+    def _prefer_motion(self, preference):
+        self.devtools("Emulation.setEmulatedMedia", features=[{"name": "prefers-reduced-motion", "value": preference}])
 
     def _request(self, method, path, body=None):
         connection = http.client.HTTPConnection("127.0.0.1", self.port, timeout=60)
@@ -152,8 +157,10 @@ class Browser:
         return self.command("POST", "/goog/cdp/execute", {"cmd": command, "params": parameters})
 
     def screenshot(self, path):
+        self._prefer_motion("no-preference")
         with open(path, "wb") as file:
             file.write(base64.b64decode(self.command("GET", "/screenshot")))
+        self._prefer_motion("reduce")
 
     def complaints(self):
         """Script errors and security policy violations since the last call.

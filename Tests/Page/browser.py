@@ -23,7 +23,7 @@ CLICK = """
     const { x, y, width, height } = target.getBoundingClientRect();
     const topmost = document.elementFromPoint(x + width / 2, y + height / 2);
     if (!target.contains(topmost)) return `it is covered by ${topmost?.cloneNode().outerHTML}`;
-    target.focus();
+    target.focus({ focusVisible: false });
     target.click();
 """
 

@@ -63,7 +63,8 @@ class Page:
         self.browser.open(self.url)
 
     def wait_for_charts(self):
-        self.wait("#charts", "Commits")
+        # Hidden charts have text too.
+        wait_for("the charts", lambda: self.count("#charts figure") > 0 and self.is_seen("#charts"), PATIENCE)
 
     def load(self):
         self.open()
@@ -359,7 +360,7 @@ def check(options, page, cluster):
     for key, value in entries():
         put(cluster.wait_for_leader(), key.encode(), value.encode())
     report(page, layout.charts_appear_with_the_first_poll, cluster)
-    report(page, layout.charts_keep_their_height, cluster)
+    report(page, layout.measurements_do_not_move_the_keys, cluster)
     page.browser.resize(*DESKTOP)
     page.load()
     with Load(cluster.nodes):

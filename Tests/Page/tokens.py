@@ -189,7 +189,7 @@ def changes_and_forgets_the_token(page, cluster):
     enter(page, create(cluster, "monitor", "metrics"))
     page.wait("#list-state", "This token may not read any keys.")
     expect(page.count("#list li"), 0)
-    page.wait("#charts", "Commits")
+    page.wait_for_charts()
     expect_calm(page)
 
     page.browser.click("#forget-token")

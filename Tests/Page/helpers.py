@@ -12,7 +12,8 @@ def path(key):
 
 
 def put(node, key, value):
-    node.request("PUT", path(key) + "?forward=true", json.dumps({"value": base64.b64encode(value).decode()}))
+    body = json.dumps({"value": base64.b64encode(value).decode()})
+    patiently(lambda: node.request("PUT", path(key) + "?forward=true", body))
 
 
 def get(node, key):
@@ -50,3 +51,15 @@ def eventually(find, expected):
     while (found := find()) != expected and time.monotonic() < deadline:
         time.sleep(0.05)
     expect(found, expected)
+
+
+def wait_until_serving(node):
+    """A restarted node reports its status long before it has replayed its log and can serve a read."""
+    def failure():
+        try:
+            node.request("GET", "/kv/range?limit=1")
+        except (OSError, ValueError) as error:
+            return error
+        return None
+
+    eventually(failure, None)

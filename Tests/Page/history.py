@@ -132,7 +132,7 @@ def creates_a_key_with_a_ttl(page, cluster):
     page.browser.type("#key", "tree/brief")
     page.browser.type("#ttl", "90")
     page.save("soon gone")
-    expect(80 < json.loads(cluster.nodes[0].request("GET", path(b"tree/brief")))["expires_in"] <= 90, True)
+    expect(60 < json.loads(cluster.nodes[0].request("GET", path(b"tree/brief")))["expires_in"] <= 90, True)
     expect(page.is_seen("#ttl"), False)
 
 

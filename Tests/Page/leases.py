@@ -6,9 +6,10 @@ import signal
 import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
+from functools import partial
 
 from browser import ENTER
-from helpers import OVERLOAD_OR_ELECTION, eventually, expect, path, patiently, put
+from helpers import OVERLOAD_OR_ELECTION, eventually, expect, path, patiently, put, wait_until_serving
 
 MARKUP = "<img src=x onerror=alert(1)>"
 
@@ -74,9 +75,7 @@ def increments_and_touches(page, cluster):
     put(node, b"counted", b"40")
     page.open_key("counted")
     page.browser.run("window.prompt = () => '2'; document.querySelector('#increment').click()")
-    deadline = time.monotonic() + 10
-    while page.browser.run("return document.querySelector('#value').value") != "42" and time.monotonic() < deadline:
-        time.sleep(0.05)
+    eventually(lambda: page.value("#value"), "42")
     stored = json.loads(node.request("GET", path(b"counted")))
     expect(stored["value"], encoded(b"42"))
     page.browser.run("window.prompt = () => '600'; document.querySelector('#touch').click()")
@@ -231,8 +230,10 @@ def reports_unreadable_leases(page, cluster):
     page.wait("#lease-state", "the node is not responding")
     for node in cluster.nodes:
         cluster.start(node)
+    for node in cluster.nodes:
+        wait_until_serving(node)
     page.wait("#verdict", "Healthy")
-    page.wait("#lease-state", "1 lease.")
+    eventually(lambda: page.text("#lease-state"), "1 lease.")
     patiently(lambda: served.request("DELETE", f"/lease/{lease}"))
 
 
@@ -242,7 +243,8 @@ def handles_many_leases(page, cluster):
     for start in range(0, 1000, 100):
         keys = [b"crowd/%04d/" % number + b"\xff" * 4000 for number in range(start, start + 100)]
         puts = [{"op": "put", "key": encoded(key), "value": "", "lease": crowded} for key in keys]
-        leader.request("POST", "/kv/txn?forward=true", json.dumps({"then": puts}))
+        body = json.dumps({"then": puts})
+        patiently(partial(leader.request, "POST", "/kv/txn?forward=true", body), OVERLOAD_OR_ELECTION)
 
     def grant_many(_):
         connection = http.client.HTTPConnection("127.0.0.1", leader.api, timeout=30)

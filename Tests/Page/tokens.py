@@ -6,7 +6,7 @@ import secrets
 import time
 
 from browser import ENTER
-from helpers import eventually, expect, path, patiently
+from helpers import OVERLOAD_OR_ELECTION, eventually, expect, path, patiently
 from leases import MARKUP, encoded, scroll_to
 
 ROOT_TOKEN = f"root.{secrets.token_hex(32)}"
@@ -218,6 +218,9 @@ def follows_changes_with_a_token(page, cluster):
     # The page does not learn of the new rights at first, so only the end of the stream can stop the watch.
     page.browser.devtools("Network.enable")
     page.browser.devtools("Network.setBlockedURLs", urls=["*/auth/self"])
+    # A request that is in flight is not blocked. It has ended once the next one starts.
+    page.browser.run("sent.length = 0")
+    eventually(lambda: any("auth/self" in request["url"] for request in page.browser.run("return sent")), True)
     send(cluster, "PUT", "/auth/tokens/watcher", {"allow": ["read:app/"]})
     page.wait("#connection", "Stopped")
     expect([request for request in requests_during(page, 3) if "watch" in request["url"]], [])
@@ -241,6 +244,8 @@ def takes_a_token_without_a_leader(page, cluster):
     for node in cluster.nodes[1:]:
         cluster.start(node)
     page.wait("#verdict", "Healthy")
+    # The next step writes through a restarted node, which has to replay its log first.
+    patiently(lambda: send(cluster, "GET", "/kv/range?limit=1"), OVERLOAD_OR_ELECTION)
 
 
 def keeps_text_when_a_token_is_revoked(page, cluster):

@@ -4,10 +4,11 @@ import json
 import shlex
 import time
 from collections import Counter
+from functools import partial
 from pathlib import Path
 
 from browser import ENTER
-from helpers import eventually, expect, get, path, put
+from helpers import eventually, expect, get, path, patiently, put, wait_until_serving
 from history import current_index
 
 CASES = Path(__file__).parent.parent / "Undo" / "cases.json"
@@ -49,7 +50,8 @@ def write(node, prefix, writes):
                 operation["ttl"] = item["ttl"]
             operations.append({**operation, "key": encoded(key)})
         for start in range(0, len(operations), 100):
-            node.request("POST", "/kv/txn?forward=true", json.dumps({"then": operations[start:start + 100]}))
+            body = json.dumps({"then": operations[start:start + 100]})
+            patiently(partial(node.request, "POST", "/kv/txn?forward=true", body))
 
 
 def stored_items(node, prefix):
@@ -293,7 +295,7 @@ def works_with_a_small_range_limit(page, cluster):
     node.stop()
     node.start(cluster.nodes, [*cluster.flags, "-max-range-limit", "20"])
     cluster.wait_for_leader()
-    eventually(lambda: is_serving(node), True)
+    wait_until_serving(node)
     page.load()
 
     page.browser.type("#prefix", "undo/limit/b/" + ENTER)
@@ -318,14 +320,7 @@ def works_with_a_small_range_limit(page, cluster):
 
     node.stop()
     cluster.start(node)
-    eventually(lambda: is_serving(node), True)
-
-
-def is_serving(node):
-    try:
-        return current_index(node) > 0
-    except (OSError, ValueError):
-        return False
+    wait_until_serving(node)
 
 
 STEPS = [

@@ -16,9 +16,8 @@ extension ProcessTests {
         private static func request(
             _ method: String, _ target: String, body: String? = nil, at node: NodeProcess
         ) throws -> HTTPAnswer {
-            try poll(for: "\(method) \(target) at \(node.nodeName)") { () throws -> HTTPAnswer? in
-                let answer = try node.client().request(method, target, body: body)
-                return answer.status == 503 ? nil : answer
+            try retryingUnavailable("\(method) \(target) at \(node.nodeName)") {
+                try node.client().request(method, target, body: body)
             }
         }
 

@@ -115,10 +115,8 @@ extension ProcessTests {
             }
             try nodes[0].start()
             try nodes[0].waitUntilReady()
-            let read = try poll(for: "a read; its log:\n\(nodes[0].log)") { () throws -> HTTPAnswer? in
-                let answer = try nodes[0].client().request("GET", "/kv/YQ")
-                // An election may make a read fail.
-                return answer.status == 503 ? nil : answer
+            let read = try retryingUnavailable("a read; its log:\n\(nodes[0].log)") {
+                try nodes[0].client().request("GET", "/kv/YQ")
             }
             #expect(read.status == 200, "\(read.text); its log:\n\(nodes[0].log)")
             #expect(try nodes[0].members().count == 3)

@@ -61,10 +61,8 @@ extension ProcessTests {
             let total = outcomes().count
             let replayed = outcomes().count { $0 == "replayed" }
             print("\(total) increments, \(kills) leaders killed, \(replayed) answers to a repetition")
-            // An election may make a read fail.
-            let visits = try poll(for: "the counter") { () throws -> HTTPAnswer? in
-                let answer = try cluster.waitForLeader().client().request("GET", "/raw/visits")
-                return answer.status == 503 ? nil : answer
+            let visits = try retryingUnavailable("the counter") {
+                try cluster.waitForLeader().client().request("GET", "/raw/visits")
             }
             #expect(visits.text == "\(total)")
         }

@@ -26,12 +26,7 @@ extension ProcessTests {
             let client = node.client()
             // A slow sync or an election causes 503 for a moment. A loop that waits for the pipe would never recover.
             func get(_ path: String) throws -> HTTPAnswer {
-                var last = ""
-                return try poll(for: "\(path): \(last)") { () throws -> HTTPAnswer? in
-                    let answer = try client.request("GET", path)
-                    last = answer.text
-                    return answer.status == 503 ? nil : answer
-                }
+                try retryingUnavailable(path) { try client.request("GET", path) }
             }
             let start = monotonicNanoseconds()
             var rounds = 0

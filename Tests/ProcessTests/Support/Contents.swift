@@ -107,9 +107,6 @@ extension ClusterProcess {
 
     /// Retries on 503, because a node may wait for its leader longer than `-request-wait` on a busy machine.
     private static func read(_ target: String, from client: HTTPClient) throws -> HTTPAnswer {
-        try poll(for: "\(target) answered") { () throws -> HTTPAnswer? in
-            let answer = try client.request("GET", target)
-            return answer.status == 503 ? nil : answer
-        }
+        try retryingUnavailable(target) { try client.request("GET", target) }
     }
 }

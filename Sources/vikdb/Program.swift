@@ -6,7 +6,7 @@ import VikDB
 /// The `vikdb` program: runs a node, or the command named by its first argument.
 @main
 enum Program {
-    static let version = "0.6.0"
+    static let version = "0.7.0"
 
     static func main() {
         fillStandardStreams()

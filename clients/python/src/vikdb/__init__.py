@@ -22,7 +22,7 @@ from ._registration import AsyncRegistration, Registration
 from ._snapshot import Snapshot
 from ._types import Change, Entry, Revision
 
-__version__ = "0.6.0"
+__version__ = "0.7.0"
 
 __all__ = [
     "AccessDenied",

@@ -23,7 +23,7 @@ case $task in
         python3 -c 'import ensurepip, venv' 2>/dev/null || packages+=(python3-venv)
         ;;
     test)
-        command -v python3 >/dev/null || packages+=(python3)
+        python3 -c 'import ensurepip, venv' 2>/dev/null || packages+=(python3-venv)
         command -v ip >/dev/null || packages+=(iproute2)
         PATH=$PATH:/usr/sbin command -v nginx >/dev/null || packages+=(nginx-light)
         command -v jq >/dev/null || packages+=(jq)
@@ -85,5 +85,4 @@ else
     exit 1
 fi
 echo "Installing ${packages[*]}"
-"${as_root[@]}" apt-get update -q
-"${as_root[@]}" env DEBIAN_FRONTEND=noninteractive apt-get install -q -y --no-install-recommends "${packages[@]}"
+"${as_root[@]}" "$(dirname "$0")/install-packages.sh" "${packages[@]}"

@@ -24,11 +24,7 @@ run:
 test:
 	@scripts/prerequisites.sh test
 	@scripts/prerequisites.sh lint
-	@scripts/lint.sh
 	@scripts/test.sh
-	@scripts/cli-reference.py --check
-	@scripts/metrics-reference.py --check
-	@scripts/python-client-test.sh
 
 # The edit loop: rebuilds in debug mode, and runs the tests that match. make suite NAME=GatewayRangeTests
 suite:

@@ -7,6 +7,7 @@ cd "$(dirname "$0")/.."
 swift=${SWIFT:-swift}
 status=0
 "$swift" format lint --strict --recursive --parallel Package.swift Sources Tests || status=1
-{ scripts/swift-build.sh --quiet --product VikLint && .build/release/VikLint; } || status=1
+[ "${1:-}" = --no-build ] || scripts/swift-build.sh --quiet --product VikLint
+.build/release/VikLint || status=1
 scripts/lint-scripts.sh || status=1
 exit "$status"

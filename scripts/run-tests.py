@@ -1,218 +1,143 @@
 #!/usr/bin/env python3
-"""Runs the tests of a built test program in several processes, and prints a line for each as it ends.
+"""Runs tests in several processes, and prints a line for each as it ends. See docs/testing.md.
 
 Tests with real nodes mostly wait, so several suites run at once. Tests that only compute fill the idle time, at the
-lowest priority. Suites that measure time run one by one at the end. With CI=true, a skipped test is a failure.
+lowest priority. Tests that are marked as needing real time run last, each in a process of its own. If one of those
+fails during a measured stall, it runs once more. With CI=true, a skipped test is a failure.
 """
 
 import argparse
-import contextlib
-import glob
+import dataclasses
 import os
 import re
-import shutil
+import shlex
 import signal
-import subprocess
 import sys
-import tempfile
 import time
-from dataclasses import dataclass
-from typing import IO
 
-# Modules that use no clock and no socket.
-COMPUTING_MODULES = ("RaftTests", "SimulationTests", "StoreTests", "VikWireTests")
-# Each suite of these modules gets a process of its own.
-SUITE_BY_SUITE_MODULES = ("ProcessTests", "VikClientTests")
-# Suites that assert how long something takes, or that no election happens.
-TIMING_SUITES = re.compile(
-    r"(Gateway(Socket|Forwarding)|HungLoop|Transport\w*|JoinClient|UnreadResponse|Watch"
-    r"|Lock(Queue|Process)|Restart)Tests"
-)
-# The slowest suites start first, so that none is left running alone.
-SLOW_SUITES = re.compile(
-    r"ContinuousBackup|SnapshotCatchUp|Recipe|Membership|SwiftClient|BackupAndRecovery|StorageBenchmark|Lock|Undo"
-)
-SUMMARY = re.compile(r"^.{0,4}Test run with ([1-9]\d*) test", re.MULTILINE)
-SKIPPED = re.compile(r"^.{0,4}(?:Test|Suite) .* skipped[:.].*$", re.MULTILINE)
+from runner.jobs import Job, Kind, in_starting_order, list_swift_tests, python_jobs, swift_jobs
+from runner.process import JobProcess, Result
+from runner.stalls import Freezer, StallMonitor, own_cgroup
 
 
-@dataclass
-class Job:
-    """A set of tests for one process."""
+class Scheduler:
+    def __init__(self, jobs: list[Job], stall_seed: int | None, is_verbose: bool) -> None:
+        self._pending = in_starting_order(jobs)
+        self._stall_seed = stall_seed
+        self._is_verbose = is_verbose
+        self._cores = len(os.sched_getaffinity(0))
+        self._max_jobs = max(1, int(os.environ.get("VIK_TEST_JOBS", min(8, 3 * self._cores))))
+        self._max_seconds = float(os.environ.get("VIK_TEST_SECONDS", 1800))
+        self._monitor = StallMonitor()
+        self._running: list[JobProcess] = []
+        self._test_count = 0
+        self._failed: list[str] = []
+        self._reruns: list[str] = []
+        self._is_interrupted = False
 
-    name: str
-    suites: list[str]
-    is_parallel: bool = False
-    is_background: bool = False
-    is_timed: bool = False
+    def run(self) -> int:
+        """Returns the exit status."""
+        began = time.monotonic()
+        signal.signal(signal.SIGTERM, self._interrupt)
+        signal.signal(signal.SIGINT, self._interrupt)
+        # Under nohup it stays ignored.
+        if signal.getsignal(signal.SIGHUP) is not signal.SIG_IGN:
+            signal.signal(signal.SIGHUP, self._interrupt)
+        try:
+            while self._pending or self._running:
+                if self._is_interrupted:
+                    return 130
+                self._start_jobs()
+                time.sleep(0.05)
+                self._finish_jobs()
+        finally:
+            for process in self._running:
+                process.finish()
+        if self._reruns:
+            print("\nRan a second time after a stall: " + ", ".join(self._reruns))
+        outcome = "FAILED: " + ", ".join(self._failed) if self._failed else "passed"
+        print(f"\nTest run with {self._test_count} tests in {time.monotonic() - began:.0f} s {outcome}")
+        return 1 if self._failed else 0
 
+    def _interrupt(self, number: int, frame: object) -> None:
+        """Only sets a flag, because an exception could cut a cleanup short and leave processes frozen."""
+        self._is_interrupted = True
 
-@dataclass
-class Running:
-    job: Job
-    process: "subprocess.Popen[bytes]"
-    output: IO[bytes]
-    directory: str
-    started: float
-    cpu_seconds: float = 0
+    def _start_jobs(self) -> None:
+        for job in list(self._pending):
+            if self._can_start(job.kind):
+                self._pending.remove(job)
+                self._running.append(JobProcess(job, self._freezer_for(job)))
 
+    def _can_start(self, kind: Kind) -> bool:
+        running = [process.job.kind for process in self._running]
+        if kind is Kind.REAL_TIME and Kind.WAITING in running:
+            return False
+        return running.count(kind) < (self._cores if kind is Kind.COMPUTING else self._max_jobs)
 
-def suite_of(test: str) -> str:
-    """`Module.Suite`, or `Module.Module/Suite` where an enum of the module's name holds its suites."""
-    parts = test.split("/")
-    module, _, outer = parts[0].partition(".")
-    return "/".join(parts[:2]) if outer == module else parts[0]
+    def _freezer_for(self, job: Job) -> Freezer | None:
+        if self._stall_seed is None or job.is_rerun:
+            return None
+        parent = own_cgroup()
+        if parent is None:
+            raise SystemExit("Stalls need a writable cgroup v2: run as root, or under `systemd-run --user --scope`.")
+        return Freezer(parent, seed=f"{self._stall_seed} {job.name}")
 
+    def _finish_jobs(self) -> None:
+        for process in list(self._running):
+            if process.has_exited() or time.monotonic() - process.started > self._max_seconds:
+                self._running.remove(process)
+                machine_stall = self._monitor.longest_since(process.started)
+                result = process.finish()
+                self._record(process.job, result, stall=max([machine_stall, *result.freezes]))
 
-def plan(tests: list[str]) -> list[Job]:
-    simulator = Job("simulator", [], is_background=True)
-    computing = Job("tests that only compute", [], is_parallel=True, is_background=True)
-    in_process = Job("tests in one process", [], is_parallel=True)
-    single = []
-    for suite in sorted({suite_of(test) for test in tests}):
-        module, name = suite.partition(".")[0], re.split("[./]", suite)[-1]
-        if name == "RandomSeedsTests":
-            simulator.suites.append(suite)
-        elif module in COMPUTING_MODULES:
-            computing.suites.append(suite)
-        elif TIMING_SUITES.fullmatch(name):
-            single.append(Job(name, [suite], is_timed=True))
-        elif module in SUITE_BY_SUITE_MODULES:
-            single.append(Job(name, [suite]))
+    def _record(self, job: Job, result: Result, stall: float) -> None:
+        may_run_again = job.kind is Kind.REAL_TIME and stall > 0 and not job.is_rerun
+        if not result.problem:
+            outcome = "passed"
+            self._test_count += result.test_count
+        elif may_run_again:
+            outcome = "failed, but needs real time and will run once more"
+            self._reruns.append(job.name)
+            self._pending.append(dataclasses.replace(job, is_rerun=True))
         else:
-            in_process.suites.append(suite)
-    single.sort(key=lambda job: (job.is_timed, not SLOW_SUITES.match(job.name)))
-    return [job for job in (simulator, computing, in_process, *single) if job.suites]
-
-
-def can_start(job: Job, running: list[Running], limit: int) -> bool:
-    foreground = [other for other in running if not other.job.is_background]
-    if job.is_background:
-        return True
-    # The tests in one process keep all cores busy by themselves.
-    if job.is_timed or any(other.job.is_parallel for other in foreground):
-        return not foreground
-    return len(foreground) < limit
-
-
-def start(job: Job, command: list[str]) -> Running:
-    def prepare() -> None:
-        # A process group lets the nodes be ended together with their test.
-        os.setpgid(0, 0)
-        os.nice(19 if job.is_background else 0)
-
-    pattern = "^(" + "|".join(re.escape(suite) for suite in job.suites) + ")(/|$)"
-    arguments = [*command, "--parallel" if job.is_parallel else "--no-parallel", "--filter", pattern]
-    output = tempfile.TemporaryFile()
-    # It is removed here, since a test that fails or is killed cannot clean up. Some nodes run as another user.
-    directory = tempfile.mkdtemp(prefix="vikdb-")
-    os.chmod(directory, 0o755)
-    environment = {**os.environ, "TMPDIR": directory}
-    # Otherwise hundreds of nodes start at once, and starve each other past their timeouts.
-    environment["SWT_EXPERIMENTAL_MAXIMUM_PARALLELIZATION_WIDTH"] = str(4 * len(os.sched_getaffinity(0)))
-    process = subprocess.Popen(
-        arguments, stdin=subprocess.DEVNULL, stdout=output, stderr=output, env=environment, preexec_fn=prepare
-    )
-    return Running(job, process, output, directory, time.monotonic())
-
-
-def has_ended(run: Running) -> bool:
-    """Also records the CPU time of a job that has ended, with that of its nodes."""
-    pid, status, usage = os.wait4(run.process.pid, os.WNOHANG)
-    if pid:
-        run.process.returncode = os.waitstatus_to_exitcode(status)
-        run.cpu_seconds = usage.ru_utime + usage.ru_stime
-    return pid != 0
-
-
-def remove_network(pid: int) -> None:
-    """Removes the devices and namespaces of NetworkNamespaces.swift that a killed test process has left."""
-    for path in glob.glob(f"/sys/class/net/vk{pid}[a-z]*"):
-        subprocess.run(["ip", "link", "delete", os.path.basename(path)], check=False)
-    for path in glob.glob(f"/run/netns/vk{pid}[a-z]*"):
-        subprocess.run(["ip", "netns", "delete", os.path.basename(path)], check=False)
-
-
-def end(run: Running) -> None:
-    with contextlib.suppress(ProcessLookupError):
-        os.killpg(run.process.pid, signal.SIGKILL)
-    run.process.wait()
-    remove_network(run.process.pid)
-    shutil.rmtree(run.directory, ignore_errors=True)
-
-
-def report(run: Running, is_late: bool, is_verbose: bool) -> tuple[int, bool]:
-    """Prints the outcome of an ended job. Returns how many tests ran, and whether all is well."""
-    with run.output:
-        run.output.seek(0)
-        text = run.output.read().decode(errors="replace")
-    summary, skipped = SUMMARY.findall(text), SKIPPED.findall(text)
-    # A failure may quote another summary, so the last one counts.
-    count = int(summary[-1]) if summary else 0
-    if is_late:
-        problem = "took longer than VIK_TEST_SECONDS"
-    elif run.process.returncode != 0:
-        problem = f"exit status {run.process.returncode}"
-    elif not summary:
-        problem = "no summary of tests that ran"
-    elif skipped and os.environ.get("CI") == "true":
-        problem = "CI allows no skipped test"
-    else:
-        problem = ""
-    for line in text.splitlines() if problem or is_verbose else skipped:
-        print(line)
-    outcome = f"FAILED, {problem}" if problem else "passed"
-    times = f"{time.monotonic() - run.started:6.1f} s {run.cpu_seconds:6.1f} s CPU"
-    print(f"{times}  {run.job.name}: {count} tests, {outcome}", flush=True)
-    return count, not problem
-
-
-def run_all(jobs: list[Job], command: list[str], limit: int, seconds: float, is_verbose: bool) -> bool:
-    began, total = time.monotonic(), 0
-    failed: list[str] = []
-    running: list[Running] = []
-    try:
-        while jobs or running:
-            while jobs and can_start(jobs[0], running, limit):
-                running.append(start(jobs.pop(0), command))
-            time.sleep(0.05)
-            for run in list(running):
-                is_late = time.monotonic() - run.started > seconds
-                if not has_ended(run) and not is_late:
-                    continue
-                end(run)
-                running.remove(run)
-                count, has_passed = report(run, is_late, is_verbose)
-                total += count
-                if not has_passed:
-                    failed.append(run.job.name)
-    finally:
-        for run in running:
-            end(run)
-    outcome = "FAILED: " + ", ".join(failed) if failed else "passed"
-    print(f"\nTest run with {total} tests in {time.monotonic() - began:.0f} s {outcome}")
-    return not failed
+            outcome = f"FAILED, {result.problem}"
+            self._test_count += result.test_count
+            self._failed.append(job.name)
+        if self._is_verbose:
+            print(result.output, end="")
+        else:
+            for line in result.failure_report() if result.problem else result.skipped:
+                print(line)
+        times = f"{result.seconds:6.1f} s {result.cpu_seconds:6.1f} s CPU"
+        count = f"{result.test_count} tests, " if job.summary else ""
+        note = f" (longest stall: {stall:.1f} s)" if stall else ""
+        print(f"{times}  {job.name}: {count}{outcome}{note}", flush=True)
 
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("program", help="the path of VikDBPackageTests.xctest")
+    parser.add_argument("--pytest", metavar="SCRIPT", help="also run the Python tests, with this script")
+    parser.add_argument("--check", action="append", default=[], metavar="COMMAND", help="also run this command")
     parser.add_argument("--only", default="", metavar="REGEX", help="run only the suites that match")
     parser.add_argument("--skip", default="^$", metavar="REGEX", help="leave out the suites that match")
+    parser.add_argument("--stalls", type=int, metavar="SEED", help="freeze each job for 0.3 to 3 s at seeded moments")
     parser.add_argument("--verbose", action="store_true", help="also print the output of jobs that pass")
     options = parser.parse_args()
-    limit = max(1, int(os.environ.get("VIK_TEST_JOBS", min(8, 3 * len(os.sched_getaffinity(0))))))
-    seconds = float(os.environ.get("VIK_TEST_SECONDS", 1800))
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(130))
-    signal.signal(signal.SIGINT, lambda *_: sys.exit(130))
 
-    command = [options.program, "--testing-library", "swift-testing"]
-    listed = subprocess.run([*command, "--list-tests"], check=True, stdout=subprocess.PIPE, text=True).stdout.split()
-    tests = [t for t in listed if re.search(options.only, suite_of(t)) and not re.search(options.skip, suite_of(t))]
-    if not tests:
+    def is_selected(name: str) -> bool:
+        return bool(re.search(options.only, name)) and not re.search(options.skip, name)
+
+    tests = [test for test in list_swift_tests(options.program) if is_selected(test.suite)]
+    jobs = swift_jobs(options.program, tests)
+    if options.pytest:
+        jobs += [job for job in python_jobs(options.pytest) if is_selected(job.name)]
+    if not jobs:
         print("No test matches.", file=sys.stderr)
         return 1
-    return 0 if run_all(plan(tests), command, limit, seconds, options.verbose) else 1
+    jobs += [Job(check, Kind.COMPUTING, shlex.split(check)) for check in options.check]
+    return Scheduler(jobs, options.stalls, options.verbose).run()
 
 
 if __name__ == "__main__":

@@ -8,18 +8,57 @@ extension ProcessTests {
         private static let passed = "echo '✔ Test run with 2 tests in 1 suite passed after 0.001 seconds.'"
         private static let skipped = "echo '➜ Test a() skipped: \"needs root\"'; " + passed
 
-        private func run(_ script: String, _ environment: [String] = []) throws -> Finished {
+        /// Stops the runner itself, which it cannot tell from a stall of the machine.
+        private static let stall = "kill -STOP $PPID; sleep 0.5; kill -CONT $PPID; "
+        private static let failsOnce = "[ -e $0.ran ] || { touch $0.ran; exit 1; }; " + passed
+
+        private static func record(_ module: String, tag: String = ".other") -> String {
+            let location = #""sourceLocation":{"_filePath":"/Tests/\#(module)/A.swift"}"#
+            let id = #""id":"\#(module).A/a()/A.swift:1:1""#
+            return #"{"payload":{"kind":"function",\#(id),"_tags":["\#(tag)"],\#(location)}}"#
+        }
+
+        private func run(
+            _ script: String, _ environment: [String] = [], flags: [String] = [],
+            tests: [String] = [record("RaftTests"), record("ProcessTests")]
+        ) throws -> Finished {
             let directory = TemporaryDirectory()
             defer { extendLifetime(directory) }
             let program = directory.path + "/tests"
             TextFile.write(
                 """
                 #!/bin/sh
-                if [ "$3" = --list-tests ]; then echo 'RaftTests.A/a() ProcessTests.ProcessTests/B/b()'; exit; fi
+                if [ "$3" = --list-tests ]; then echo '\(tests.joined(separator: "\n"))' >"$5"; exit; fi
                 \(script)
                 """, to: program)
             #expect(chmod(program, 0o700) == 0)
-            return try Finished("/usr/bin/env", environment + [Repository.root + "/scripts/run-tests.py", program])
+            let runner = Repository.root + "/scripts/run-tests.py"
+            return try Finished("/usr/bin/env", environment + [runner, program] + flags)
+        }
+
+        @Test(arguments: [(".realTime", true), (".other", false)])
+        func onlyARealTimeTestRunsAgainAfterAStall(tag: String, runsAgain: Bool) throws {
+            let run = try run(Self.stall + Self.failsOnce, tests: [Self.record("ProcessTests", tag: tag)])
+            #expect(run.exit == .code(runsAgain ? 0 : 1), "\(run.output)\(run.errors)")
+            #expect(run.output.contains("Ran a second time after a stall: A/a") == runsAgain)
+        }
+
+        @Test func realTimeTestNeverRunsAThirdTime() throws {
+            let run = try run(
+                Self.stall + "echo attempt; exit 1", tests: [Self.record("ProcessTests", tag: ".realTime")])
+            #expect(run.exit == .code(1))
+            #expect(run.output.ranges(of: "attempt").count == 2, "\(run.output)\(run.errors)")
+        }
+
+        @Test(.tags(.realTime)) func realTimeTestThatFailsWithoutAStallFailsTheRun() throws {
+            let run = try run(Self.failsOnce, tests: [Self.record("ProcessTests", tag: ".realTime")])
+            #expect(run.exit == .code(1), "\(run.output)\(run.errors)")
+        }
+
+        @Test func failedCheckFailsTheRun() throws {
+            let run = try run(Self.passed, flags: ["--check", "true", "--check", "false"])
+            #expect(run.exit == .code(1))
+            #expect(run.output.hasSuffix("FAILED: false\n"), "\(run.output)\(run.errors)")
         }
 
         @Test func theTestsOfAllProcessesAreCounted() throws {

@@ -85,12 +85,16 @@ let package = Package(
             ],
             path: "Sources/vikbench", swiftSettings: strict),
         .target(
-            name: "VikTestSupport", dependencies: ["VikDB", "VikWire", nioCore, nioEmbedded, logging],
+            name: "VikTestSupport", dependencies: ["VikDB", "VikWire", nioCore],
             path: "Tests/VikTestSupport", swiftSettings: strict),
+        .target(
+            name: "VikSimulator", dependencies: ["VikDB", "VikWire", "VikTestSupport", nioCore, nioEmbedded, logging],
+            path: "Tests/VikSimulator", swiftSettings: strict),
         // SwiftPM recompiles a target only if a direct dependency changes, but the simulator's layout in memory also
         // depends on VikDB and VikWire.
         .executableTarget(
-            name: "VikSoak", dependencies: ["VikDB", "VikWire", "VikTestSupport", arguments], path: "Tests/VikSoak",
+            name: "VikSoak", dependencies: ["VikDB", "VikWire", "VikSimulator", "VikTestSupport", arguments],
+            path: "Tests/VikSoak",
             swiftSettings: strict),
         .executableTarget(name: "VikLint", path: "Tests/VikLint", swiftSettings: strict),
         .testTarget(
@@ -114,7 +118,8 @@ let package = Package(
             swiftSettings: tests),
         .testTarget(
             name: "SimulationTests",
-            dependencies: ["VikDB", "VikWire", "VikTestSupport", nioCore, logging], swiftSettings: tests),
+            dependencies: ["VikDB", "VikWire", "VikSimulator", "VikTestSupport", nioCore, logging], swiftSettings: tests
+        ),
         .testTarget(
             name: "ProcessTests", dependencies: ["VikClient", "VikTestSupport", "VikWire", nioCore, nioPosix],
             exclude: ["Support/failing-calls.c", "Support/moved-clock.c", "Support/slow-disk.c"], swiftSettings: tests),

@@ -1,5 +1,6 @@
 import Testing
 import VikDB
+import VikSimulator
 import VikTestSupport
 
 /// disk-full and slow-disk, at a leader and at a follower.

@@ -1,5 +1,6 @@
 import Testing
 import VikDB
+import VikSimulator
 import VikTestSupport
 import VikWire
 

@@ -2,6 +2,7 @@ import Foundation
 import Glibc
 import Synchronization
 import Testing
+import VikSimulator
 import VikTestSupport
 
 /// Runs an independent simulation for each of many seeds. `VIK_SEED=n` replays one with its trace, and

@@ -1,6 +1,7 @@
 import Glibc
 import Testing
 import VikDB
+import VikSimulator
 import VikTestSupport
 import VikWire
 

@@ -1,6 +1,7 @@
 import ArgumentParser
 import Foundation
 import Synchronization
+import VikSimulator
 import VikTestSupport
 
 /// Runs the simulator on fresh seeds, on all cores, until the time is up or too many have failed.

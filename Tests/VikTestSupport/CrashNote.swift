@@ -3,7 +3,7 @@ import Synchronization
 
 /// Reports which seed was running when a precondition failure in the code under test ends the process. Usable from any
 /// thread, and from a signal handler.
-enum CrashNote {
+package enum CrashNote {
     /// The seed is per thread, since tests run in parallel and a trap is handled by the thread that caused it.
     private static let seed: pthread_key_t = {
         var key = pthread_key_t()
@@ -13,7 +13,7 @@ enum CrashNote {
     private static let isInstalled = Atomic<Bool>(false)
 
     /// Attributes subsequent traps on this thread to `newSeed`, or to no seed if it is nil.
-    static func running(_ newSeed: UInt64?) {
+    package static func running(_ newSeed: UInt64?) {
         pthread_setspecific(seed, UnsafeRawPointer(bitPattern: UInt(newSeed ?? 0)))
         guard !isInstalled.exchange(true, ordering: .relaxed) else { return }
         for number in [SIGILL, SIGTRAP, SIGSEGV] { signal(number, report) }

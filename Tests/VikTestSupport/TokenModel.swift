@@ -19,6 +19,8 @@ package struct TokenModel: Equatable {
     package internal(set) var tokens: [String: Holder] = [:]
     package internal(set) var mode = TokenMode.off
 
+    package init() {}
+
     mutating func apply(_ command: TokenCommand, at index: LogIndex) -> TokenOutcome {
         let name = command.name ?? ""
         let secrets = tokens[name]?.secrets.count
@@ -40,7 +42,7 @@ package struct TokenModel: Equatable {
     }
 
     /// Whether a client with `token`, which is `NAME.SECRET`, may use a key.
-    func allows(_ token: String?, toWrite isWrite: Bool, _ key: String) -> Bool {
+    package func allows(_ token: String?, toWrite isWrite: Bool, _ key: String) -> Bool {
         guard mode == .enforce else { return true }
         guard let parts = token?.split(separator: "."), let holder = tokens[String(parts[0])],
             holder.secrets.contains(TokenSecret(text: parts[1].utf8).hashes)

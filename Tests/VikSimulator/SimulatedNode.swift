@@ -1,0 +1,261 @@
+import Logging
+import VikDB
+import VikTestSupport
+import VikWire
+
+/// A machine of the simulation: an address and a disk, and most of the time a process. Bound to its simulation.
+package final class SimulatedNode {
+    package let position: Int
+    /// The initial address; a process listens on the address in its stored configuration.
+    let address: String
+    /// The member id; a spare has none until the cluster adds it.
+    var member: MemberID
+    /// False once the machine is decommissioned: it never bootstraps again, even if it is reused.
+    var isFounder: Bool
+    var disk = MemoryFileSystem()
+    var process: SimulatedProcess?
+    var store = StoreID.zero
+    /// While the process is paused, its events are queued in `kept`.
+    var isPaused = false
+    var kept: [() -> Void] = []
+    var pauseCount = 0
+    /// Syncs take this many times as long.
+    var slowness: UInt64 = 1
+    var isRestartDue = false
+    /// The disk was told to fail: the node may stop.
+    var expectsFailure = false
+    /// Its store is on record and holds the entry that says so, so it remembers its promises.
+    var isTrusted = false
+    /// Its disk was lost, and the new one is not trusted yet.
+    var hasLostDisk = false
+    /// The node's claims about its disk, which must still hold after a restart.
+    var claims = Claims()
+    /// The disk is an older copy of itself, and a leader may still notice.
+    var rollback: Rollback?
+    package var hasNoticedRollback: Bool { rollback?.isNoticed ?? false }
+    /// It belongs to the cluster that has lost its majority, see ``Simulation/judging(_:_:)``.
+    var isFormer = false
+    /// The replaced disk, kept for later.
+    var formerStore: ShelvedStore?
+
+    init(position: Int, isFounder: Bool) {
+        self.position = position
+        self.isFounder = isFounder
+        address = "node\(position + 1):7001"
+        member = isFounder ? .founder(address: address) : .none
+    }
+
+    var nodeName: String { "node\(position + 1)" }
+    package var name: String { nodeName }
+    package var replicationAddress: String { address }
+    /// Whether it is a member at present.
+    package var isPresent: Bool { member != .none }
+
+    static let logDirectory = "/data/log"
+    static let tableDirectory = "/data/tables"
+}
+
+/// A disk that is not currently in a machine, and the claims made about it. A plain value except for the disk.
+struct ShelvedStore {
+    let disk: MemoryFileSystem
+    let store: StoreID
+    let claims: Claims
+}
+
+/// The replacement of a disk by an older copy of it. A plain value except for the disk.
+struct Rollback {
+    /// The disk that was there before.
+    let newer: ShelvedStore
+    /// The tables are still the newer ones.
+    let isOfLogAlone: Bool
+    /// In this term, a leader knows that the store had acknowledged more than it has now.
+    var knownInTerm: Term?
+    /// The node has stopped because of it.
+    var isNoticed = false
+}
+
+/// The state that must survive a crash because the node has reported it or acted on it. A plain value.
+struct Claims {
+    var term: Term = 0
+    /// The vote cast in `term`.
+    var vote = MemberID.none
+    /// The log is durable up to here.
+    var durable: LogIndex = 0
+    /// How the last process ended: its log and hard state, durable or not.
+    private(set) var atEnd: (log: LogShadow, hardState: HardState)?
+    /// The highest index at which the disk may have counted towards a quorum, once its process has ended. A leader
+    /// counts its own log without sending an acknowledgement.
+    var reach: LogIndex { max(durable, atEnd?.log.last ?? 0) }
+
+    mutating func claim(term newTerm: Term) {
+        guard newTerm > term else { return }
+        term = newTerm
+        vote = .none
+    }
+
+    mutating func claim(vote candidate: MemberID, in newTerm: Term) {
+        claim(term: newTerm)
+        if newTerm == term { vote = candidate }
+    }
+
+    mutating func noteEnd(of process: SimulatedProcess) {
+        // Nothing is applied before it is durable here.
+        durable = max(durable, process.engine.appliedIndex)
+        atEnd = (process.shadow, process.shell.core.hardState)
+    }
+}
+
+/// One run of a node, from start to crash or stop. Bound to its simulation.
+final class SimulatedProcess {
+    let number: Int
+    unowned let node: SimulatedNode
+    /// Where it listens, for as long as it runs.
+    let address: String
+    private let identity: MemberIdentity
+    let log: LogStore
+    let engine: Engine
+    let executor = SimulatedExecutor()
+    let inbox = SimulatedInbox()
+    private let sender = SimulatedSender()
+    /// From its stored configuration, from `-cluster`, or from the response to its join request.
+    private let firstPeers: [MemberID: String]
+    let shell: NodeShell
+    let board: StatusBoard
+    /// Nil unless the run's clients speak HTTP.
+    var gateway: SimulatedGateway?
+
+    var inputs: [NodeInput] = []
+    var isTurnDue = false
+    var isStopping = false
+    /// Indexed by the raw value of the lane.
+    let lanes = Lane.allCases.map(SimulatedLane.init)
+    /// For each peer, the process that this one believes it is connected to.
+    var connected: [Int: Int] = [:]
+    /// The peers to which this process believes it has an open connection for entries.
+    var appendLinks: Set<Int> = []
+    /// Likewise for snapshots. Each connection has its own number, because chunks arrive in order or not at all.
+    var snapshotLinks: [Int: (target: Int, number: Int, lastArrival: UInt64)] = [:]
+    var shadow: LogShadow
+    var seenTerm: Term = 0
+    var seenCommit: LogIndex = 0
+    var seenApplied: LogIndex = 0
+    var wasLeader = false
+    /// Whether it was the leader before its last turn.
+    var ledBefore = false
+    /// As of the previous turn.
+    var seenConfiguration: Configuration?
+
+    init(
+        number: Int, node: SimulatedNode, address: String, stores: StoreIdentity, recovered: RecoveredNode,
+        cluster: [String], bootstrapWithout: [String], joined: Configuration?, peers: [MemberID: String],
+        options: NodeOptions, seed: UInt64, clock: @escaping () -> MonotonicInstant, wallClock: (() -> UnixTime)?
+    ) {
+        self.number = number
+        self.node = node
+        self.address = address
+        firstPeers = peers
+        log = recovered.log
+        engine = recovered.engine
+        identity = MemberIdentity(
+            id: node.member, store: stores.id, nodeName: node.nodeName, address: try! HostPort.parse(address),
+            apiAddress: APIAddress("\(node.nodeName):8080"))
+        let identity = NodeIdentity(
+            identity, cluster: cluster, bootstrapWithout: bootstrapWithout, joined: joined)
+        var status = NodeStatus(isReplicated: true, nodeID: node.nodeName)
+        status.memberID = node.member
+        status.peerSecurity = .secret
+        board = StatusBoard(status)
+        shell = NodeShell(
+            identity: identity, options: options, recovered: recovered, executor: executor, inbox: inbox,
+            peers: sender, board: board,
+            logger: Logger(label: node.nodeName) { _ in SwiftLogNoOpLogHandler() }, seed: seed,
+            clock: clock, wallClock: wallClock)
+        shadow = LogShadow(recovered.state)
+        seenTerm = shell.core.term
+        seenCommit = shell.core.commit
+        seenApplied = shell.applied
+    }
+
+    func takeMessages() -> [(message: Message, member: MemberID)] {
+        sender.takeAll()
+    }
+
+    var rejections: [(member: MemberID, reason: String)] { sender.rejections }
+
+    var snapshotReceivers: Set<MemberID> { sender.snapshotReceivers }
+
+    /// Whether it dials the member and accepts its connections.
+    func knows(_ member: MemberID) -> Bool { address(of: member) != nil }
+
+    /// Where it dials a member.
+    func address(of member: MemberID) -> String? { (sender.peers ?? firstPeers)[member] }
+
+    /// Peers whose address has changed since the last call; connections to the old address are closed.
+    func takeMovedPeers() -> Set<MemberID> { sender.takeMovedPeers() }
+
+    /// The members it expects at an address.
+    func members(at address: String) -> [MemberID] {
+        (sender.peers ?? firstPeers).filter { $0.value == address }.map(\.key)
+    }
+
+    func hello(to peer: MemberID) -> Hello {
+        identity.hello(to: peer, on: .control, shell.localHello(to: peer))
+    }
+
+    func answer(to hello: Hello) -> Hello {
+        identity.answer(to: hello, shell.localHello(to: hello.member))
+    }
+
+    func rejection(to hello: Hello) -> Hello {
+        identity.rejection(to: hello, shell.localHello(to: hello.member))
+    }
+
+    /// The reason, if any, for rejecting a hello or the response to its own hello.
+    func rejection(of hello: Hello, dialled: MemberID? = nil) -> HelloRejection? {
+        identity.rejection(
+            of: hello, shell.localHello(to: hello.member), dialled: dialled.map { ($0, .control) }, isPeer: knows)
+    }
+}
+
+/// The terms in a node's log as last seen, to find out what a step changed. A plain value.
+struct LogShadow {
+    private(set) var base: LogIndex
+    private(set) var baseTerm: Term
+    private var terms: [Term] = []
+
+    init(_ state: RestoredState) {
+        base = state.baseIndex
+        baseTerm = state.baseTerm
+        for (position, run) in state.termRuns.enumerated() {
+            let end =
+                position + 1 < state.termRuns.count ? state.termRuns[position + 1].firstIndex : state.lastIndex + 1
+            terms.append(contentsOf: repeatElement(run.term, count: Int(end - run.firstIndex)))
+        }
+    }
+
+    var last: LogIndex { base + terms.count }
+
+    func term(at index: LogIndex) -> Term? {
+        if index == base { return baseTerm }
+        return index > base && index <= last ? terms[Int(index - base) - 1] : nil
+    }
+
+    mutating func truncate(after index: LogIndex) {
+        terms.removeLast(Int(last - index))
+    }
+
+    /// Drops the entries through `index`, or all entries if the log does not match `term` at that index.
+    mutating func begin(after index: LogIndex, _ term: Term) {
+        if self.term(at: index) == term {
+            terms.removeFirst(Int(index - base))
+        } else {
+            terms = []
+        }
+        base = index
+        baseTerm = term
+    }
+
+    mutating func append(_ term: Term) {
+        terms.append(term)
+    }
+}

@@ -1,0 +1,270 @@
+import NIOCore
+import VikDB
+import VikTestSupport
+import VikWire
+
+/// Messages and connections.
+extension Simulation {
+    /// Nil if no node currently has that member id.
+    func node(_ member: MemberID) -> SimulatedNode? {
+        nodes.first { $0.member == member }
+    }
+
+    func send(_ message: Message, from process: SimulatedProcess, to member: MemberID) {
+        let sender = process.node
+        noteClaims(of: message, by: process, to: member)
+        guard let receiver = node(member) else { return }
+        if message.channel == .snapshot { return sendChunk(message, from: process, to: receiver) }
+        // A message travels on a connection, which leads to one specific process.
+        guard let target = process.connected[receiver.position] else { return }
+        var arrivals = network.arrivals(
+            now: now, from: sender.position, to: receiver.position, on: message.channel, hostility, using: &random)
+        // Real connections never duplicate messages. Raft tolerates duplicates, but forwarded writes do not.
+        if case .forwardedWrite = message { arrivals = Array(arrivals.prefix(1)) }
+        if arrivals.isEmpty { coverage[.messagesLost] += 1 }
+        if arrivals.count > 1 { coverage[.messagesDuplicated] += 1 }
+        let member = sender.member
+        let store = sender.store
+        for arrival in arrivals {
+            schedule(after: arrival - now) { [unowned self] in
+                deliver(message, from: sender, as: member, store, to: receiver, target)
+            }
+        }
+    }
+
+    /// Chunks arrive in order and without loss until the connection breaks.
+    private func sendChunk(_ message: Message, from process: SimulatedProcess, to receiver: SimulatedNode) {
+        let position = receiver.position
+        guard let link = process.snapshotLinks[position] else { return }
+        if case .snapshotOffer = message { coverage[.snapshotsOffered] += 1 }
+        if case .snapshotChunk(let chunk) = message {
+            let key = ChunkKey(transfer: chunk.transfer, sequence: chunk.sequence)
+            if !chunksSent.insert(key).inserted { coverage[.snapshotsResumed] += 1 }
+        }
+        let arrival = max(now + draw(hostility.delay), link.lastArrival + 1)
+        process.snapshotLinks[position]!.lastArrival = arrival
+        let member = process.node.member
+        let store = process.node.store
+        schedule(after: arrival - now) { [unowned self] in
+            guard process.snapshotLinks[position]?.number == link.number else { return }
+            deliver(message, from: process.node, as: member, store, to: receiver, link.target)
+        }
+    }
+
+    private func deliver(
+        _ message: Message, from sender: SimulatedNode, as member: MemberID, _ store: StoreID,
+        to receiver: SimulatedNode, _ target: Int
+    ) {
+        guard let process = receiver.process, process.number == target,
+            network.carries(from: sender.position, to: receiver.position)
+        else { return }
+        trace.note(
+            9, UInt64(sender.position), UInt64(receiver.position), message.term.rawValue,
+            text: "\(sender.nodeName) -> \(receiver.nodeName): \(brief(message))")
+        var received = message
+        if profile.usesCodec {
+            coverage[.codecRoundTrips] += 1
+            guard let decoded = try? message.codecRoundTrip(), decoded == message else {
+                return fail("the codec changes \(brief(message))")
+            }
+            received = decoded
+        }
+        let input = NodeInput.message(received, from: member, store: store)
+        at(process, after: 0) { [unowned self] in arrive(input, at: process) }
+    }
+
+    private func brief(_ message: Message) -> String {
+        if case .snapshotChunk(let chunk) = message {
+            return "chunk \(chunk.sequence) of \(chunk.transfer % 1000), \(chunk.rawBytes) bytes"
+        }
+        if case .append(let request) = message {
+            return "append term \(request.term) after \(request.previousIndex) of \(request.previousTerm), "
+                + "\(request.entries.count) entries, commit \(request.commit)"
+        }
+        return "\(message)"
+    }
+
+    // MARK: Connections
+
+    /// Periodically dials every peer that is not connected.
+    func scheduleConnecting(_ process: SimulatedProcess, after delay: UInt64) {
+        at(process, after: delay) { [unowned self] in
+            for peer in nodes where peer !== process.node { connect(process, to: peer) }
+            followSnapshotWishes(of: process)
+            followAppendLinks(of: process)
+            scheduleConnecting(process, after: draw(20_000...60_000))
+        }
+    }
+
+    /// Opens or breaks a connection for entries some time after its link is healed or cut.
+    private func followAppendLinks(of process: SimulatedProcess) {
+        for peer in nodes where peer !== process.node && chance(30) {
+            guard process.connected[peer.position] != nil else { continue }
+            let isOpen = network.carriesAppends(from: process.node.position, to: peer.position)
+            guard isOpen != process.appendLinks.contains(peer.position) else { continue }
+            if isOpen { openAppendLink(of: process, to: peer) } else { cutAppendLink(of: process, to: peer) }
+        }
+    }
+
+    private func openAppendLink(of process: SimulatedProcess, to peer: SimulatedNode) {
+        process.appendLinks.insert(peer.position)
+        arrive(.appendsOpened(peer.member), at: process)
+        guard let target = peer.process, target.number == process.connected[peer.position] else { return }
+        var hello = process.hello(to: peer.member)
+        hello.channel = .bulk
+        arrive(.peerAccepted(hello), at: target)
+    }
+
+    private func cutAppendLink(of process: SimulatedProcess, to peer: SimulatedNode) {
+        // A connection that never opened cannot break.
+        guard process.appendLinks.remove(peer.position) != nil else { return }
+        arrive(.appendsCutOff(peer.member), at: process)
+    }
+
+    /// The member that the process expects at `target`'s address. It dials the address in its log and, if the peer has
+    /// connected to it, the address that the peer advertises.
+    private func dialled(by process: SimulatedProcess, at target: SimulatedProcess) -> MemberID? {
+        let member = target.node.member
+        let isConnected = target.connected[process.node.position] == process.number
+        if process.address(of: member) == target.address || (isConnected && process.knows(member)) { return member }
+        return process.members(at: target.address).min()
+    }
+
+    /// Performs a handshake with the same checks as the real transport.
+    private func connect(_ process: SimulatedProcess, to peer: SimulatedNode) {
+        guard let target = peer.process, !peer.isPaused, process.connected[peer.position] == nil,
+            network.connects(process.node.position, peer.position), let member = dialled(by: process, at: target)
+        else { return }
+        let acknowledged = process.shell.core.acknowledgedLog(of: member)
+        let hello = process.hello(to: member)
+        var answer = target.answer(to: hello)
+        if let rejection = target.rejection(of: hello) {
+            if rejection.isOfOtherCluster { coverage[.otherClustersRejected] += 1 }
+            if rejection.mayBeNew {
+                arrive(.acquainted(hello), at: target)
+                if target.shell.mayBeNew(hello) {
+                    coverage[.acquaintances] += 1
+                    return
+                }
+                verifyOwnIdentity(target)
+            }
+            guard rejection.isOfFormerMember || rejection.isOfNewcomer else { return }
+            if rejection.isOfNewcomer { answer = target.rejection(to: hello) }
+            answer.isPeerUnknown = true
+        } else if target.shell.storeRejection(of: hello) != nil {
+            coverage[.storesRejected] += 1
+            answer.isStoreRejected = true
+        }
+        var buffer = ByteBuffer()
+        FrameEncoder.write(helloReply: answer, into: &buffer)
+        guard let frame = try? FrameDecoder(mode: .helloReply).next(from: &buffer), (try? Hello(from: frame)) == answer
+        else { return fail("the codec changes a hello") }
+        if let rejection = process.rejection(of: answer, dialled: member) {
+            if rejection.isByStrangers {
+                arrive(.unknownToPeer(answer), at: process)
+                verifyOwnIdentity(process)
+            }
+            return
+        }
+        guard process.shell.storeRejection(of: answer) == nil else { return }
+        if answer.isStoreRejected { return arrive(.storeRejected(answer), at: process) }
+        if answer.isPeerUnknown {
+            coverage[.unknownToPeer] += 1
+            return arrive(.unknownToPeer(answer), at: process)
+        }
+        if process.node.isFormer != peer.isFormer {
+            fail("\(process.node.nodeName) talks to a member of another cluster")
+        }
+        trace.note(
+            10, UInt64(process.node.position), UInt64(peer.position),
+            text: "\(process.node.nodeName) reaches \(peer.nodeName)")
+        process.connected[peer.position] = target.number
+        arrive(.peerAccepted(hello), at: target)
+        arrive(.peerConnected(answer, acknowledged: acknowledged), at: process)
+        if network.carriesAppends(from: process.node.position, to: peer.position) {
+            openAppendLink(of: process, to: peer)
+        }
+    }
+
+    /// A founder with an empty store has heard from an unknown cluster. It asks that cluster for its identity, and
+    /// restarts if it is a member.
+    private func verifyOwnIdentity(_ process: SimulatedProcess) {
+        let node = process.node
+        guard node.isFounder, !node.isFormer else { return }
+        at(process, after: draw(1_000...50_000)) { [unowned self] in
+            guard process.shell.cluster == .zero, leaderPosition != nil,
+                oracle.configuration?.member(node.member) != nil
+            else { return }
+            node.isFounder = false
+            crash(node, restartAfter: draw(1_000...10_000))
+        }
+    }
+
+    /// Closes connections to and from former peers, and to the old addresses of peers that have moved.
+    func dropFormerPeers(of process: SimulatedProcess) {
+        let moved = process.takeMovedPeers()
+        for peer in nodes where moved.contains(peer.member) && process.connected[peer.position] != nil {
+            disconnect(process, from: peer, after: 0)
+        }
+        for peer in nodes where peer !== process.node && !process.knows(peer.member) {
+            if process.connected[peer.position] != nil { disconnect(process, from: peer, after: 0) }
+            guard let other = peer.process, other.connected[process.node.position] == process.number else { continue }
+            disconnect(other, from: process.node, after: draw(0...5_000))
+        }
+    }
+
+    /// Breaks the connection from `process` to `peer` after a detection delay.
+    func disconnect(_ process: SimulatedProcess, from peer: SimulatedNode, after delay: UInt64) {
+        let number = process.connected[peer.position]
+        at(process, after: delay) { [unowned self] in
+            guard let number, process.connected[peer.position] == number else { return }
+            process.connected[peer.position] = nil
+            cutAppendLink(of: process, to: peer)
+            cutSnapshotLink(of: process, to: peer)
+            trace.note(
+                11, UInt64(process.node.position), UInt64(peer.position),
+                text: "\(process.node.nodeName) loses \(peer.nodeName)")
+            arrive(.peerDisconnected(peer.member), at: process)
+        }
+    }
+
+    /// Opens and closes snapshot connections as the node requests.
+    func followSnapshotWishes(of process: SimulatedProcess) {
+        for peer in nodes where peer !== process.node {
+            let isWanted = process.snapshotReceivers.contains(peer.member)
+            if !isWanted { process.snapshotLinks[peer.position] = nil }
+            if isWanted, process.snapshotLinks[peer.position] == nil, let target = peer.process, !peer.isPaused,
+                process.connected[peer.position] == target.number,
+                network.connects(process.node.position, peer.position)
+            {
+                nextLinkNumber += 1
+                process.snapshotLinks[peer.position] = (target.number, nextLinkNumber, now)
+                arrive(.snapshotConnected(peer.member), at: process)
+            }
+        }
+    }
+
+    /// Breaks a process's snapshot connections; it then redials.
+    func cutSnapshotLinks(of process: SimulatedProcess) {
+        for position in process.snapshotLinks.keys.sorted() { cutSnapshotLink(of: process, to: nodes[position]) }
+    }
+
+    func cutSnapshotLink(of process: SimulatedProcess, to peer: SimulatedNode) {
+        guard process.snapshotLinks.removeValue(forKey: peer.position) != nil else { return }
+        coverage[.snapshotLinksCut] += 1
+        trace.note(
+            15, UInt64(process.node.position), UInt64(peer.position),
+            text: "\(process.node.nodeName)'s snapshot connection to \(peer.nodeName) breaks")
+        arrive(.snapshotDisconnected(peer.member), at: process)
+    }
+
+    /// A cut link is detected after a delay, or not at all before it heals.
+    func noticeCuts() {
+        for node in nodes {
+            guard let process = node.process else { continue }
+            for peer in nodes where peer !== node && !network.connects(node.position, peer.position) && chance(50) {
+                disconnect(process, from: peer, after: draw(0...1_000_000))
+            }
+        }
+    }
+}

@@ -82,5 +82,21 @@ extension ProcessTests {
         private static func value(of key: String, at node: NodeProcess) throws -> String? {
             try node.client().request("GET", "/kv/\(key.pathKey)").json().value?.base64Decoded
         }
+
+        /// Whether the gateway or the node's loop resumes first is up to the kernel, so several nodes are frozen.
+        @Test func resumedNodeDoesNotTakeItsPauseForAHang() throws {
+            let nodes = try (0..<8).map { _ in try SingleNode() }
+            defer { extendLifetime(nodes) }
+            let clients = nodes.map { TestClient(port: $0.process.apiPort) }
+            for client in clients { #expect(client.request("PUT", "/raw/a", "1")?.status == 200) }
+            for node in nodes { node.process.signal(SIGSTOP) }
+            usleep(2_500_000)
+            for (node, client) in zip(nodes, clients) {
+                client.send("PUT /raw/a HTTP/1.1\r\nHost: localhost\r\nContent-Length: 1\r\n\r\n2")
+                node.process.signal(SIGCONT)
+                let response = try #require(client.response())
+                #expect(response.status == 200, "\(response.text)")
+            }
+        }
     }
 }

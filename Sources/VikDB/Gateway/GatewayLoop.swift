@@ -72,6 +72,7 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
     private var freeSlots: [Int] = []
     private var connectionCount = 0
     private var deadlineChecks: SlotTimers = SlotTimers()
+    private var pauses = PauseDetector()
     private var sweeper: RepeatedTask?
     /// Bytes held per slot for large incoming bodies, and for large responses that clients have not read yet.
     private var bodies: Quota<Int>
@@ -206,7 +207,13 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
     }
 
     /// The node's status as reported to clients (invariant 36).
-    var status: NodeStatus { service.status.reportable }
+    var status: NodeStatus {
+        var status = service.status
+        guard status.isStale, let tickedAt = status.tickedAt else { return status }
+        let time = eventLoop.now
+        status.tickedAt = tickedAt + pauses.pausedTime(since: time - status.age, at: time)
+        return status.reportable
+    }
 
     /// What the loop holds for its clients. An abandoned request counts as a connection until the node replies.
     package var usage: (connections: Int, bytes: Int, feed: FeedUsage) {
@@ -464,8 +471,10 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
 
     private func startSweeping() {
         commonFields.update()
+        pauses.tick(at: eventLoop.now)
         sweeper = eventLoop.scheduleRepeatedTask(initialDelay: Self.tick, delay: Self.tick) { [self] _ in
             now += .tick
+            pauses.tick(at: eventLoop.now)
             commonFields.update()
             if now.isMultiple(of: Self.renewalInterval) { renewSeats() }
             feed.tick()

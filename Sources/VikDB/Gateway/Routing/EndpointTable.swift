@@ -98,7 +98,7 @@ enum EndpointTable {
         [
             Endpoint("/health", reading, .open, .probe) { _, _, _ in StatusHandler { .health($0.status) } },
             // Uses the status exactly as published, because the probe checks its age.
-            Endpoint("/livez", reading, .open, .probe) { _, _, _ in StatusHandler { .live($0.service.status) } },
+            Endpoint("/livez", reading, .open, .probe) { _, _, _ in StatusHandler { .live($0.status) } },
             Endpoint("/readyz", reading, .open, .probe) { _, query, _ in
                 // Probes have always ignored parameters that they do not know.
                 let allowsFullDisk = (try? QueryParameters.flag("allow_full_disk", in: query)) == true

@@ -186,7 +186,7 @@ final class RequestContext {
     ///   forwarded.
     func redirectIfFollower(mayOnlyRead: Bool = false) throws(HTTPFailure) {
         guard !host.service.isLeading else { return }
-        let status = host.service.status
+        let status = host.status
         let isForwarded = mayBeForwarded || mayOnlyRead
         guard let failure = host.redirect.failure(status: status, isForwarded: isForwarded, origin) else { return }
         warn(of: failure, leader: status.leaderAPIAddress)

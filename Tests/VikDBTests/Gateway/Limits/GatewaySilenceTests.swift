@@ -137,4 +137,18 @@ import VikWire
             #expect(client.response()?.status == 200)
         }
     }
+
+    @Test func onlyTheGatewaysOwnPauseIsExcusedFromASilence() {
+        func time(_ milliseconds: Int64) -> NIODeadline { .uptimeNanoseconds(0) + .milliseconds(milliseconds) }
+        var detector = PauseDetector()
+        detector.tick(at: time(0))
+        detector.tick(at: time(900))
+        #expect(detector.pausedTime(since: time(0), at: time(1_000)) == .zero)
+        #expect(detector.pausedTime(since: time(0), at: time(3_900)) == .seconds(3))
+        detector.tick(at: time(3_900))
+        detector.tick(at: time(4_000))
+        #expect(detector.pausedTime(since: time(0), at: time(4_050)) == .seconds(3))
+        #expect(detector.pausedTime(since: time(2_900), at: time(4_050)) == .seconds(1))
+        #expect(detector.pausedTime(since: time(3_950), at: time(4_050)) == .zero)
+    }
 }

@@ -54,7 +54,7 @@ public struct VikClient: Sendable {
     let localLocks = LocalLocks()
     /// Nil: the client chooses one for each write.
     private(set) var idempotencyKey: String?
-    var attemptTimeouts: AttemptTimeouts
+    package var attemptTimeouts: AttemptTimeouts
 
     /// Creates a client without connecting. If an argument is invalid, every request fails with
     /// ``VikError/Code/invalidConfiguration``.

@@ -237,7 +237,7 @@ extension ProcessTests {
         }
 
         /// If a node sends nothing or fails partway, the next is tried. The whole file comes from one node.
-        @Test func backupRestartsAtTheNextNodeAfterAFailure() throws {
+        @Test(.tags(.realTime)) func backupRestartsAtTheNextNodeAfterAFailure() throws {
             let single = try SingleNode()
             defer { extendLifetime(single) }
             try single.fill()

@@ -11,7 +11,7 @@ extension ProcessTests {
         private static func curl(
             _ port: Int, _ path: String, _ arguments: [String] = authority, url: String = "https://127.0.0.1"
         ) throws -> Finished {
-            try Finished("/usr/bin/env", ["curl", "-sS", "--max-time", "10"] + arguments + ["\(url):\(port)\(path)"])
+            try Finished("/usr/bin/env", ["curl", "-sS", "--max-time", "60"] + arguments + ["\(url):\(port)\(path)"])
         }
 
         /// The flags of a node whose key is in `directory`.

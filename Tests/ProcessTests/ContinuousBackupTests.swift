@@ -16,7 +16,7 @@ extension ProcessTests {
         }
 
         private static func put(_ key: String, _ value: String, at node: NodeProcess) throws -> Int {
-            let answer = try node.client(timeout: 5).request("PUT", "/raw/\(key)", body: value)
+            let answer = try node.client().request("PUT", "/raw/\(key)", body: value)
             return Int(try #require(answer.json().version, "\(answer.text)"))
         }
 
@@ -226,7 +226,7 @@ extension ProcessTests {
             #expect(try shell.run("find archive -name '*.partial'").output == "")
         }
 
-        @Test func duplicateSignalDoesNotCutAStopShort() throws {
+        @Test(.tags(.realTime)) func duplicateSignalDoesNotCutAStopShort() throws {
             let single = try SingleNode()
             defer { extendLifetime(single) }
             let node = single.process

@@ -9,7 +9,7 @@ extension ProcessTests {
             node.log.split(separator: "\n").filter { $0.contains(text) }
         }
 
-        @Test func aNormalFirstStartLogsNoUnreachablePeers() throws {
+        @Test(.tags(.realTime)) func aNormalFirstStartLogsNoUnreachablePeers() throws {
             let cluster = ClusterProcess()
             defer { extendLifetime(cluster) }
             try cluster.nodes[0].start()

@@ -55,7 +55,7 @@ extension ProcessTests {
             for port in [node.apiPort, replication] {
                 // Every second connection is accepted. The replication port closes connections that speak HTTP.
                 let answers = (0..<8).map { _ in
-                    TestClient(host: "127.0.0.1", port: port, timeout: 5).map { client in
+                    TestClient(host: "127.0.0.1", port: port, timeout: Int(hangTimeout)).map { client in
                         client.send("GET /livez HTTP/1.1\r\nHost: x\r\n\r\n") && client.receiveMore()
                     }
                 }

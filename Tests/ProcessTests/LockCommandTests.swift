@@ -22,7 +22,7 @@ extension ProcessTests {
         }
 
         /// Three shells take turns while nodes, and occasionally the lock holder, are killed.
-        @Test func oneCommandRunsAtATime() throws {
+        @Test(.tags(.realTime)) func oneCommandRunsAtATime() throws {
             let cluster = ClusterProcess()
             defer { extendLifetime(cluster) }
             try cluster.start()
@@ -80,7 +80,7 @@ extension ProcessTests {
             }
         }
 
-        @Test func secondContenderWaitsForTheLockOrTimesOut() throws {
+        @Test(.tags(.realTime)) func secondContenderWaitsForTheLockOrTimesOut() throws {
             let single = try SingleNode()
             defer { extendLifetime(single) }
             let endpoint = "127.0.0.1:\(single.process.apiPort)"
@@ -145,16 +145,12 @@ extension ProcessTests {
         }
 
         /// The first endpoint hangs after the holder and the waiter have begun to poll it. A client that relied on that
-        /// poll would notice nothing until it times out, six seconds after it began. That time is fixed, and a busy
-        /// machine can come close to it. So the best of several attempts counts: such a client is slow in all of them.
-        @Test(arguments: [false, true]) func aHungEndpointDelaysNeitherHolderNorWaiter(isLeader: Bool) throws {
-            var attempts: [(holder: Double, waiter: Double)] = []
-            for _ in 0..<4 {
-                let delays = try Self.delaysBesideAHungEndpoint(isLeader: isLeader)
-                if delays.holder < 2, delays.waiter < 3.5 { return }
-                attempts.append(delays)
-            }
-            Issue.record("every attempt was slow: \(attempts)")
+        /// poll would notice nothing until it times out, six seconds after it began.
+        @Test(.tags(.realTime), arguments: [false, true])
+        func aHungEndpointDelaysNeitherHolderNorWaiter(isLeader: Bool) throws {
+            let delays = try Self.delaysBesideAHungEndpoint(isLeader: isLeader)
+            #expect(delays.holder < 2)
+            #expect(delays.waiter < 3.5)
         }
 
         /// Returns the seconds from the deletion of the lock until its holder stops, and until the waiter runs.
@@ -191,7 +187,7 @@ extension ProcessTests {
         }
 
         /// The command and its children are stopped before another client can acquire the lock.
-        @Test func aCommandIsStoppedOnceItsLockIsLost() throws {
+        @Test(.tags(.realTime)) func aCommandIsStoppedOnceItsLockIsLost() throws {
             let single = try SingleNode()
             defer { extendLifetime(single) }
             let directory = TemporaryDirectory()

@@ -116,7 +116,7 @@ extension ProcessTests {
         }
 
         /// The command ignores SIGTERM, and keeps starting processes.
-        @Test func theCommandIsKilledBeforeTheLockOfAFrozenVikdbExpires() throws {
+        @Test(.tags(.realTime)) func theCommandIsKilledBeforeTheLockOfAFrozenVikdbExpires() throws {
             let session = try start(
                 "exec $LOCK sh -c 'trap \"\" TERM; note command; while :; do (sleep 0.05; touch ran) & wait; done'",
                 false, with: lockCommand(ttl: 5))
@@ -132,7 +132,7 @@ extension ProcessTests {
         }
 
         /// The wrapper dies at once. The service needs longer than the lease's time to live.
-        @Test func aSlowShutdownKeepsTheLockAndIsNotCutShort() throws {
+        @Test(.tags(.realTime)) func aSlowShutdownKeepsTheLockAndIsNotCutShort() throws {
             // The service outlasts the report of the wait, however late the supervisor writes it.
             let shutdown = "sleep 6 && until grep -q keeping shell.err; do sleep 0.1; done && touch clean; exit"
             let service = "trap '\(shutdown)' TERM; note service; while :; do sleep 0.1; done"

@@ -21,7 +21,7 @@ extension ProcessTests {
         }
 
         /// The first holder stands for a client that knows nothing of the queue.
-        @Test func waitersAreServedInOrderAtAConstantCost() async throws {
+        @Test(.tags(.realTime)) func waitersAreServedInOrderAtAConstantCost() async throws {
             try await db.put("lock", "someone")
             let order = Shared<[Int]>([])
             var waiters: [Task<Void, any Error>] = []

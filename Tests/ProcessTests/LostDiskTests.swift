@@ -132,7 +132,7 @@ extension ProcessTests {
         /// Checks that no node accepts a write or serves a read for several election timeouts.
         private static func expectNothingServed(by nodes: [NodeProcess], _ filling: Filling) throws {
             let key = filling.contents.keys.first!.base64Decoded!
-            let clients = nodes.map { $0.client(timeout: 4) }
+            let clients = nodes.map { $0.client() }
             let start = monotonicNanoseconds()
             while secondsSince(start) < 1.2 {
                 for (node, client) in zip(nodes, clients) {

@@ -97,7 +97,7 @@ extension ProcessTests {
         }
 
         /// Leadership moves from node to node without an election timeout.
-        @Test func leadershipTransfersToTheNamedNodeWithoutFailedWrites() throws {
+        @Test(.tags(.realTime)) func leadershipTransfersToTheNamedNodeWithoutFailedWrites() throws {
             let cluster = ClusterProcess(flags: Self.slowElections)
             defer { extendLifetime(cluster) }
             try cluster.start()
@@ -128,7 +128,7 @@ extension ProcessTests {
         }
 
         /// Restarts each node in turn, for several rounds. A stopping leader transfers leadership first.
-        @Test func rollingRestartNeverWaitsForAnElectionTimeout() throws {
+        @Test(.tags(.realTime)) func rollingRestartNeverWaitsForAnElectionTimeout() throws {
             let rounds = Repetitions.count("VIK_ROUNDS", sample: 1, exhaustive: 2)
             let cluster = ClusterProcess(flags: Self.slowElections)
             defer { extendLifetime(cluster) }

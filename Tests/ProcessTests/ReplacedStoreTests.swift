@@ -254,7 +254,7 @@ extension ProcessTests {
                 }
                 return (try? holder.waitForExit(within: 0.001))
             }
-            #expect(try holder.waitForExit(within: 1) == .code(1))
+            #expect(try holder.waitForExit() == .code(1))
             #expect(holder.log.contains("a majority has lost acknowledged writes"), "\(holder.log)")
             #expect(holder.log.contains("Keep these directories"))
             try leader.waitForLine("a member holds a committed entry that this leader lacks")

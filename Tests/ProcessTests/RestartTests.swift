@@ -39,7 +39,7 @@ extension ProcessTests {
         }
 
         /// A response announces that a keep-alive connection is closing, so no request is lost.
-        @Test func shutdownLosesNoRequestOnKeepAliveConnections() throws {
+        @Test(.tags(.realTime)) func shutdownLosesNoRequestOnKeepAliveConnections() throws {
             let node = try SingleNode()
             defer { extendLifetime(node) }
             for _ in 0..<3 {
@@ -56,7 +56,7 @@ extension ProcessTests {
         }
 
         /// A rolling restart is invisible to a proxy's clients, even though all are routed to the same node.
-        @Test func rollingRestartFailsNoRequestBehindAProxy() throws {
+        @Test(.tags(.realTime)) func rollingRestartFailsNoRequestBehindAProxy() throws {
             let cluster = ClusterProcess(flags: ["-forward-writes"] + ClusterProcess.stableLeaderFlags)
             defer { extendLifetime(cluster) }
             try cluster.start()

@@ -219,7 +219,7 @@ extension ProcessTests {
         }
 
         /// A stopping node responds to requests that are waiting for a majority before it closes its connections.
-        @Test func shutdownRespondsToRequestsWaitingForAMajority() throws {
+        @Test(.tags(.realTime)) func shutdownRespondsToRequestsWaitingForAMajority() throws {
             // With these timeouts, only the shutdown ends the requests: they do not expire, and the isolated leader
             // does not step down first.
             let cluster = ClusterProcess(flags: ["-election-timeout", "6000-7000", "-request-wait", "60s"])

@@ -25,7 +25,7 @@ extension ProcessTests {
                 defer { disk.end(at: leader) }
                 try takeovers.waitForWrite(at: others, "\(round)")
                 usleep(500_000)
-                try poll(within: 10, for: "\(leader.nodeName) stepping down") {
+                try poll(for: "\(leader.nodeName) stepping down") {
                     leader.status()?.isLeader == false ? () : nil
                 }
 

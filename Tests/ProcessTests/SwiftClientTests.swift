@@ -145,7 +145,7 @@ extension ProcessTests {
             }
         }
 
-        @Test func aLockIsRenewedAndReleased() async throws {
+        @Test(.tags(.realTime)) func aLockIsRenewedAndReleased() async throws {
             try await withCluster { cluster, db in
                 let isHeld = Shared(false)
                 let holder = Task {
@@ -174,7 +174,9 @@ extension ProcessTests {
             }
         }
 
-        @Test(arguments: [true, false]) func aLostLockCancelsItsBodyInTime(isDeleted: Bool) async throws {
+        @Test(.tags(.realTime), arguments: [true, false]) func aLostLockCancelsItsBodyInTime(isDeleted: Bool)
+            async throws
+        {
             // A deletion must be noticed long before the lease would expire.
             let ttl: Duration = isDeleted ? .seconds(60) : .seconds(5)
             try await withCluster { cluster, db in
@@ -190,7 +192,7 @@ extension ProcessTests {
             }
         }
 
-        @Test func aLockSurvivesAProgramThatBlocksEveryThread() async throws {
+        @Test(.tags(.realTime)) func aLockSurvivesAProgramThatBlocksEveryThread() async throws {
             try await withCluster { _, db in
                 let isHeld = try await db.withLock("lock", ttl: .seconds(6)) { fence in
                     let end = ContinuousClock.now + .seconds(8)

@@ -4,16 +4,8 @@ import VikTestSupport
 
 extension ProcessTests {
     @Suite struct ThreadLimitTests {
-        /// A stop syncs the log, which a busy disk can delay. So the best of several attempts counts: a node that waits
-        /// for a thread is slow in all of them.
-        @Test func nodeThatCannotStartAThreadStopsPromptly() throws {
-            var attempts: [Double] = []
-            for _ in 0..<4 {
-                let seconds = try Self.secondsToStopAtTheThreadLimit()
-                if seconds < 2 { return }
-                attempts.append(seconds)
-            }
-            Issue.record("every attempt was slow: \(attempts)")
+        @Test(.tags(.realTime)) func nodeThatCannotStartAThreadStopsPromptly() throws {
+            #expect(try Self.secondsToStopAtTheThreadLimit() < 2)
         }
 
         private static func secondsToStopAtTheThreadLimit() throws -> Double {

@@ -17,7 +17,7 @@ extension ProcessTests {
         }
 
         /// Each client has one node, so that followers forward. Any error fails the test.
-        @Test func noRequestFailsWhileTokensAreEnforcedAndRotated() async throws {
+        @Test(.tags(.realTime)) func noRequestFailsWhileTokensAreEnforcedAndRotated() async throws {
             let secured = try Self.stableCluster()
             defer { extendLifetime(secured) }
             let anonymous = Self.client(secured.endpoints, token: nil)
@@ -98,7 +98,7 @@ extension ProcessTests {
             try single.process.waitForLine("no root token")
         }
 
-        @Test func runningCommandsFollowARotationOfTheirTokenFile() throws {
+        @Test(.tags(.realTime)) func runningCommandsFollowARotationOfTheirTokenFile() throws {
             let secured = try Self.stableCluster()
             let shell = CommandShell(endpoints: secured.endpoints)
             defer { extendLifetime((secured, shell)) }

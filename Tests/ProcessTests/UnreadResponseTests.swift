@@ -4,7 +4,7 @@ import VikTestSupport
 extension ProcessTests {
     @Suite struct UnreadResponseTests {
         /// Hundreds of clients request large responses and never read them. The event loop still serves other clients.
-        @Test func unreadLargeResponsesDoNotBlockOtherClients() throws {
+        @Test(.tags(.realTime)) func unreadLargeResponsesDoNotBlockOtherClients() throws {
             let node = try SingleNode()
             defer { extendLifetime(node) }
             let port = node.process.apiPort

@@ -60,7 +60,7 @@ extension ProcessTests {
         }
 
         /// Without `progress=` it would wait for 15 s.
-        @Test func watchLeavesAFrozenNode() throws {
+        @Test(.tags(.realTime)) func watchLeavesAFrozenNode() throws {
             let cluster = ClusterProcess(flags: ClusterProcess.stableLeaderFlags)
             defer { extendLifetime(cluster) }
             try cluster.start()

@@ -59,7 +59,7 @@ extension ProcessTests {
             #expect(try lines(of: watcher, atLeast: 2) == [#"{"app/a":"1"}"#, #"{"app/a":"2"}"#])
         }
 
-        @Test func slowCommandGetsOnlyTheNewestState() async throws {
+        @Test(.tags(.realTime)) func slowCommandGetsOnlyTheNewestState() async throws {
             let watcher = try watch(running: "cat; until [ -e go ]; do sleep 0.05; done")
             _ = try lines(of: watcher, atLeast: 1)
             for number in 1...20 { try await db.put("app/a", "\(number)") }

@@ -11,7 +11,7 @@ import VikTestSupport
 
     @Test func retriesCarryTheSameIdempotencyKey() async throws {
         let node = try PlayedNode(level: 4) { _, number in number == 0 ? .hangUp : .ok }
-        let db = VikClient([node.url])
+        let db = VikClient.patient([node.url])
         for _ in 0..<2 { #expect(try await db.put("a", "b") == 7) }
         let keys = node.values(of: "Idempotency-Key").compactMap(\.self)
         try #require(keys.count == 3)
@@ -21,7 +21,7 @@ import VikTestSupport
     @Test(arguments: [(3, true), (4, false)])
     func writeWithoutAnIdempotencyKeyIsSentOnce(level: Int, usesKeys: Bool) async throws {
         let node = try PlayedNode(level: level) { _, _ in .hangUp }
-        let db = VikClient([node.url, node.url], configuration: .init(usesIdempotencyKeys: usesKeys))
+        let db = VikClient.patient([node.url, node.url], configuration: .init(usesIdempotencyKeys: usesKeys))
         let error = await #expect(throws: VikError.self) { try await db.put("a", "b") }
         #expect(error?.outcome == .unknown && node.values(of: "Idempotency-Key") == [nil])
     }
@@ -49,7 +49,7 @@ import VikTestSupport
         #expect(error?.outcome == .unknown && node.targets.count > 1, "\(first)")
     }
 
-    @Test func rejectedAndUnsentWritesAreReportedAsNotApplied() async throws {
+    @Test(.tags(.realTime)) func rejectedAndUnsentWritesAreReportedAsNotApplied() async throws {
         let node = try PlayedNode(level: 4) { _, _ in Self.noLeader }
         for url in [node.url, "http://127.0.0.1:\(Ports.take())"] {
             var configuration = VikClient.Configuration()
@@ -64,11 +64,11 @@ import VikTestSupport
 
     @Test func aProxysNotFoundIsNotAMissingKey() async throws {
         let proxy = try PlayedNode { _, _ in .text(.notFound, "<html>") }
-        let error = await #expect(throws: VikError.self) { try await VikClient([proxy.url]).get("a") }
+        let error = await #expect(throws: VikError.self) { try await VikClient.patient([proxy.url]).get("a") }
         #expect(error?.code == .unexpectedResponse && proxy.targets.count == 1)
     }
 
-    @Test func theTimeoutCoversAllEndpoints() async throws {
+    @Test(.tags(.realTime)) func theTimeoutCoversAllEndpoints() async throws {
         let node = try PlayedNode { _, _ in .silence }
         let db = VikClient([node.url, node.url, node.url], timeout: .milliseconds(300))
         let time = await ContinuousClock().measure {
@@ -78,7 +78,7 @@ import VikTestSupport
         try await eventually { node.openConnections == 0 }
     }
 
-    @Test func aHungNodeIsNotTriedFirstAgain() async throws {
+    @Test(.tags(.realTime)) func aHungNodeIsNotTriedFirstAgain() async throws {
         let hung = try PlayedNode { _, _ in .silence }
         let healthy = try PlayedNode { _, _ in .ok }
         let db = VikClient([hung.url, healthy.url], timeout: .seconds(8))
@@ -87,7 +87,7 @@ import VikTestSupport
     }
 
     /// A single endpoint may be a load balancer with one hung backend.
-    @Test func singleEndpointIsRetriedAfterAnAttemptTimesOut() async throws {
+    @Test(.tags(.realTime)) func singleEndpointIsRetriedAfterAnAttemptTimesOut() async throws {
         let proxy = try PlayedNode(level: 4) { _, number in number == 0 ? .silence : .ok }
         #expect(try await VikClient([proxy.url], timeout: .seconds(6)).put("a", "b") == 7)
     }
@@ -95,7 +95,7 @@ import VikTestSupport
     @Test func writeSkipsAProxyWhoseNodeIsDown() async throws {
         let proxy = try PlayedNode(level: 0) { _, _ in .text(.badGateway, "<html>") }
         let node = try PlayedNode(level: 4) { _, _ in .ok }
-        #expect(try await VikClient([proxy.url, node.url]).put("a", "b") == 7)
+        #expect(try await VikClient.patient([proxy.url, node.url]).put("a", "b") == 7)
         #expect(proxy.targets.isEmpty)
     }
 
@@ -118,7 +118,7 @@ import VikTestSupport
     @Test func tasksShareConnectionsThatCloseWithTheClient() async throws {
         let node = try PlayedNode { _, _ in .ok }
         do {
-            let db = VikClient([node.url], configuration: .init(maxConnections: 4))
+            let db = VikClient.patient([node.url], configuration: .init(maxConnections: 4))
             try await withThrowingDiscardingTaskGroup { group in
                 for _ in 0..<1_000 { group.addTask { try await db.put("a", "b") } }
             }
@@ -128,7 +128,7 @@ import VikTestSupport
         try await eventually { node.openConnections == 0 }
     }
 
-    @Test func lockWaitersThatNeverReachTheClusterFailTogether() async throws {
+    @Test(.tags(.realTime)) func lockWaitersThatNeverReachTheClusterFailTogether() async throws {
         let db = VikClient(["http://127.0.0.1:\(Ports.take())"], timeout: .milliseconds(500))
         let start = ContinuousClock.now
         let tasks = (0..<20).map { _ in Task { try await db.withLock("a") { $0 } } }
@@ -148,7 +148,7 @@ import VikTestSupport
             if number == 4 { return .text(.notFound, "<html>") }
             return Self.freeLock(path)
         }
-        #expect(try await VikClient([node.url]).withLock("a") { $0 } == 7)
+        #expect(try await VikClient.patient([node.url]).withLock("a") { $0 } == 7)
         #expect(node.targets.count { $0 == "/lease" } == 2)
     }
 
@@ -162,12 +162,12 @@ import VikTestSupport
         let proxy = try PlayedNode(level: 4) { path, _ in
             path.hasPrefix("/kv/range") ? .text(.forbidden, "<html>") : Self.freeLock(path)
         }
-        #expect(try await VikClient([proxy.url]).withLock("a") { $0 } == 7)
+        #expect(try await VikClient.patient([proxy.url]).withLock("a") { $0 } == 7)
     }
 
     @Test func aChosenIdempotencyKeyIsSentAsItIs() async throws {
         let node = try PlayedNode(level: 4) { _, _ in .ok }
-        let db = VikClient([node.url])
+        let db = VikClient.patient([node.url])
         try await db.withIdempotencyKey("order-7").put("a", "b")
         let error = await #expect(throws: VikError.self) { try await db.withIdempotencyKey("a\r\nb: c").delete("a") }
         #expect(error?.code == .badRequest)
@@ -197,7 +197,7 @@ import VikTestSupport
         let recorder = Recorder()
         var configuration = VikClient.Configuration()
         configuration.logger = Logger(label: "test") { _ in recorder }
-        let db = VikClient([broken.url, healthy.url], configuration: configuration)
+        let db = VikClient.patient([broken.url, healthy.url], configuration: configuration)
         for _ in 0..<2 { _ = try await db.get("a") }
         #expect(recorder.lines.all.withLock { $0 } == [broken.url])
     }
@@ -205,7 +205,7 @@ import VikTestSupport
     @Test func tokenIsSentOnlyToConfiguredEndpoints() async throws {
         let stranger = try PlayedNode { _, _ in .ok }
         let node = try PlayedNode { [target = stranger.target] _, number in number == 0 ? .redirect(target) : .ok }
-        try await VikClient([node.url, node.url], configuration: .init(token: "app.secret\r\n")).put("a", "b")
+        try await VikClient.patient([node.url, node.url], configuration: .init(token: "app.secret\r\n")).put("a", "b")
         #expect(node.values(of: "Authorization") == ["Bearer app.secret", "Bearer app.secret"])
         #expect(stranger.targets.isEmpty && node.targets.allSatisfy { $0.hasSuffix("forward=true") })
     }
@@ -222,7 +222,7 @@ import VikTestSupport
     @Test func endpointsTolerateWhitespaceCaseAndAMissingScheme() async throws {
         let node = try PlayedNode { _, _ in .ok }
         let urls = [" \(node.url)/\r\n", node.url.uppercased(), "localhost:\(node.target.port)", "\u{FEFF}" + node.url]
-        for url in urls { _ = try await VikClient([url]).get("a") }
+        for url in urls { _ = try await VikClient.patient([url]).get("a") }
         #expect(node.targets.count == urls.count)
     }
 
@@ -240,7 +240,7 @@ import VikTestSupport
         ]
         let node = try PlayedNode { _, number in .text(.ok, streams[min(number, 3)].joined(separator: "\n")) }
         var events: [VikClient.Event] = []
-        for try await event in VikClient([node.url]).watch(prefix: "").events(initialState: true).prefix(5) {
+        for try await event in VikClient.patient([node.url]).watch(prefix: "").events(initialState: true).prefix(5) {
             events.append(event)
         }
         let positions = ["6@a", "8@a", "9@a"].compactMap { VikClient.Position($0) }
@@ -251,7 +251,7 @@ import VikTestSupport
     @Test func aScanContinuesAfterAnEmptyPage() async throws {
         let pages = [#"{"items":[],"next_path":"/next"}"#, #"{"items":[{"key":"YQ==","value":"","version":1}]}"#]
         let node = try PlayedNode { _, number in .text(.ok, pages[number]) }
-        let keys: [VikBytes] = try await VikClient([node.url]).scan().reduce(into: []) { $0.append($1.key) }
+        let keys: [VikBytes] = try await VikClient.patient([node.url]).scan().reduce(into: []) { $0.append($1.key) }
         #expect(keys == ["a"] && node.targets.last == "/next")
     }
 }

@@ -53,7 +53,7 @@ import VikTestSupport
     }
 
     /// The server completes the handshake, and then never reads again, so it sends no close_notify.
-    @Test func aTLSConnectionToAHungNodeClosesAtOnce() async throws {
+    @Test(.tags(.realTime)) func aTLSConnectionToAHungNodeClosesAtOnce() async throws {
         let context = try NIOSSLContext(
             configuration: .makeServerConfiguration(
                 certificateChain: NIOSSLCertificate.fromPEMFile(Certificates.path("node.pem")).map { .certificate($0) },

@@ -3,6 +3,7 @@ import NIOHTTP1
 import NIOPosix
 import Synchronization
 import VikClient
+import VikTestSupport
 
 /// A fake node that answers probes itself, and all other requests as the test says. Thread-safe.
 final class PlayedNode: Sendable {
@@ -122,5 +123,14 @@ private final class PlayedConnection: ChannelInboundHandler {
             wrapOutboundOut(.head(HTTPResponseHead(version: .http1_1, status: status, headers: fields))), promise: nil)
         context.write(wrapOutboundOut(.body(.byteBuffer(ByteBuffer(string: text)))), promise: nil)
         context.writeAndFlush(wrapOutboundOut(.end(nil)), promise: nil)
+    }
+}
+
+extension VikClient {
+    /// A client that abandons no attempt during a stall of the machine, so that a test can count its requests.
+    static func patient(_ endpoints: [String], configuration: Configuration = Configuration()) -> VikClient {
+        var client = VikClient(endpoints, timeout: .seconds(hangTimeout), configuration: configuration)
+        client.attemptTimeouts.maxAttempt = .seconds(hangTimeout)
+        return client
     }
 }

@@ -20,7 +20,7 @@ import VikTestSupport
     private static func passedOn(_ request: APIRequest) -> String { request.path + "?forward=true" }
     private static func direct(_ request: APIRequest) -> String { request.path + "?forward=false" }
 
-    private func client(_ nodes: PlayedNode..., patience: UInt64 = 5_000) -> VikClient {
+    private func client(_ nodes: PlayedNode..., patience: UInt64 = 30_000) -> VikClient {
         client(nodes.map(\.target), timeout: .milliseconds(patience))
     }
 
@@ -40,7 +40,7 @@ import VikTestSupport
     }
 
     /// Once a client has found the leader, it contacts no other node.
-    @Test func redirectsAreRemembered() async throws {
+    @Test(.tags(.realTime)) func redirectsAreRemembered() async throws {
         let leader = try PlayedNode { _, _ in .ok }
         let target = leader.target
         let follower = try PlayedNode { _, _ in .redirect(target) }
@@ -53,7 +53,7 @@ import VikTestSupport
     }
 
     /// An announced address may be unreachable from the client, or belong to a different node.
-    @Test(arguments: [true, false], [true, false])
+    @Test(.tags(.realTime), arguments: [true, false], [true, false])
     func writesAreForwardedIfTheLeaderIsUnreachable(announcesAddress: Bool, mayRepeat: Bool) async throws {
         let nowhere = try APITarget(url: "http://127.0.0.1:\(Ports.take())")
         let request = mayRepeat ? Self.batch : Self.put
@@ -73,7 +73,7 @@ import VikTestSupport
         let follower = try PlayedNode { path, _ in path == Self.passedOn(Self.put) ? .ok : .redirect(target) }
         // This address also reaches the local machine, but is not a loopback address.
         let endpoint = try APITarget(url: "http://0.0.0.0:\(follower.target.port)")
-        let client = client([endpoint, endpoint], timeout: .seconds(5))
+        let client = client([endpoint, endpoint], timeout: .seconds(30))
         #expect(try await client.response(to: Self.put).status == 200)
         #expect(stranger.targets.isEmpty)
     }

@@ -16,7 +16,7 @@ import VikTestSupport
 
     @Test func iteratorsReturnNilAfterThrowing() async throws {
         let node = try PlayedNode { _, _ in Self.gone }
-        let db = VikClient([node.url])
+        let db = VikClient.patient([node.url])
         try await expectEndAfterError(db.scan())
         try await expectEndAfterError(db.scan().pages)
         try await expectEndAfterError(db.watch(key: "a"))
@@ -45,7 +45,7 @@ import VikTestSupport
                 ? .text(.badRequest, #"{"error":"unknown parameter","code":"malformed"}"#)
                 : .text(.ok, #"{"type":"progress","id":7}"# + "\n")
         }
-        var events = VikClient([node.url]).watch(key: "a").events().makeAsyncIterator()
+        var events = VikClient.patient([node.url]).watch(key: "a").events().makeAsyncIterator()
         #expect(try await events.next() == .progress(.init(version: 7)))
         #expect(node.targets.map { $0.contains("progress=") } == [true, false])
     }
@@ -54,7 +54,7 @@ import VikTestSupport
         let node = try PlayedNode { _, number in
             number == 1 ? .text(.notFound, "<html>") : .text(.ok, #"{"type":"progress","id":\#(number)}"# + "\n")
         }
-        let events: [VikClient.Event] = try await VikClient([node.url]).watch(key: "a").events().prefix(2)
+        let events: [VikClient.Event] = try await VikClient.patient([node.url]).watch(key: "a").events().prefix(2)
             .reduce(into: []) { $0.append($1) }
         #expect(events == [0, 2].map { .progress(.init(version: $0)) })
     }
@@ -68,7 +68,9 @@ import VikTestSupport
     ])
     func pageDecodesTheSameInAnyJSONFormatting(page: String) async throws {
         let node = try PlayedNode { _, _ in .text(.ok, page) }
-        let entries: [VikClient.Entry] = try await VikClient([node.url]).scan().reduce(into: []) { $0.append($1) }
+        let entries: [VikClient.Entry] = try await VikClient.patient([node.url]).scan().reduce(into: []) {
+            $0.append($1)
+        }
         #expect(
             entries == [
                 VikClient.Entry(key: "a", value: VikBytes([0xFF]), version: 7, expiresIn: .seconds(3)),
@@ -81,7 +83,7 @@ import VikTestSupport
             Self.compact.indices.map { String(Self.compact[..<$0]) }
             + ["{}", "<html>", #"{"items":[{"key":"YQ=="}]}"#, Self.compact.replacing("5}", with: "}")]
         let node = try PlayedNode { _, number in .text(.ok, pages[number]) }
-        let db = VikClient([node.url])
+        let db = VikClient.patient([node.url])
         for page in pages {
             let error = await #expect(throws: VikError.self, "\(page)") { for try await _ in db.scan() {} }
             #expect(error?.code == .unexpectedResponse)

@@ -11,7 +11,7 @@ import VikClient
     ) -> VikClient {
         var configuration = VikClient.Configuration(token: token)
         configuration.tokenProvider = provider
-        return VikClient([node.url], configuration: configuration)
+        return VikClient.patient([node.url], configuration: configuration)
     }
 
     @Test func providerIsAskedForTheFirstTokenAndNotAgainWhileItWorks() async throws {

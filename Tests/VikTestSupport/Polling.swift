@@ -19,8 +19,10 @@ package func poll<Result>(
 ) throws -> Result {
     let deadline = ContinuousClock.now + .seconds(seconds)
     while true {
+        // Read first, so that an attempt follows any stall.
+        let isLast = .now >= deadline
         if let result = try attempt() { return result }
-        guard .now < deadline else { throw TimedOut(description: "\(what()): not within \(seconds) s") }
+        guard !isLast else { throw TimedOut(description: "\(what()): not within \(seconds) s") }
         usleep(pause * 1_000)
     }
 }

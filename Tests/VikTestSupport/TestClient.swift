@@ -27,7 +27,16 @@ package final class TestClient: HTTPTestClient, @unchecked Sendable {
         set(Int32(IPPROTO_TCP), TCP_NODELAY, Int32(1))
         if let receiveBuffer { set(SOL_SOCKET, SO_RCVBUF, receiveBuffer) }
         if let source { precondition(Self.call(bind, descriptor, source, port: 0) == 0, "cannot use \(source)") }
-        guard Self.call(connect, descriptor, host, port: port) == 0 else { return nil }
+        let result = Self.retryingInterruptions { Int(Self.call(connect, descriptor, host, port: port)) }
+        guard result == 0 else { return nil }
+    }
+
+    /// A freeze of the process interrupts any call on a socket that has a timeout.
+    private static func retryingInterruptions(_ call: () -> Int) -> Int {
+        while true {
+            let result = call()
+            if result >= 0 || errno != EINTR { return result }
+        }
     }
 
     private static func call(
@@ -47,7 +56,8 @@ package final class TestClient: HTTPTestClient, @unchecked Sendable {
 
     /// Connects to a server that is known to be listening on 127.0.0.1.
     package convenience init(port: Int, receiveBuffer: Int32? = nil, source: String? = nil) {
-        self.init(host: "127.0.0.1", port: port, timeout: 10, receiveBuffer: receiveBuffer, source: source)!
+        self.init(
+            host: "127.0.0.1", port: port, timeout: Int(hangTimeout), receiveBuffer: receiveBuffer, source: source)!
     }
 
     deinit {
@@ -67,8 +77,8 @@ package final class TestClient: HTTPTestClient, @unchecked Sendable {
         let bytes = Array(bytes)
         var sent = 0
         while sent < bytes.count {
-            let count = bytes[sent...].withUnsafeBytes {
-                Glibc.send(descriptor, $0.baseAddress, $0.count, Int32(MSG_NOSIGNAL))
+            let count = Self.retryingInterruptions {
+                bytes[sent...].withUnsafeBytes { Glibc.send(descriptor, $0.baseAddress, $0.count, Int32(MSG_NOSIGNAL)) }
             }
             guard count > 0 else { return false }
             sent += count
@@ -90,7 +100,9 @@ package final class TestClient: HTTPTestClient, @unchecked Sendable {
     /// Waits for more response bytes. Returns false if the server closed the connection or the read timed out.
     package func receiveMore() -> Bool {
         var buffer = [UInt8](repeating: 0, count: 65_536)
-        let count = buffer.withUnsafeMutableBytes { recv(descriptor, $0.baseAddress, $0.count, 0) }
+        let count = Self.retryingInterruptions {
+            buffer.withUnsafeMutableBytes { recv(descriptor, $0.baseAddress, $0.count, 0) }
+        }
         if count == 0 || (count < 0 && errno == ECONNRESET) { isClosed = true }
         guard count > 0 else { return false }
         received += buffer[..<count]

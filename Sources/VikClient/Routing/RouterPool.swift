@@ -11,11 +11,11 @@ package enum WaitEvent: Sendable {
 }
 
 /// How long a request waits for each node.
-struct AttemptTimeouts {
+package struct AttemptTimeouts: Sendable {
     /// If false, every endpoint gets a full attempt even after the deadline.
     var isStrict: Bool
     /// How long one node may be silent while there are others to try.
-    var maxAttempt = RequestRouter.defaultMaxAttempt
+    package var maxAttempt = RequestRouter.defaultMaxAttempt
 }
 
 /// Shares a limited number of routers, each with one connection, among tasks. Thread-safe.

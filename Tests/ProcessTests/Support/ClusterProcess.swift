@@ -78,7 +78,7 @@ final class NodeProcess: Sendable {
         try poll(for: "\(nodeName) logging “\(text)”") { log.contains(text) ? () : nil }
     }
 
-    func client(timeout: Int = 8) -> HTTPClient {
+    func client(timeout: Int = Int(hangTimeout)) -> HTTPClient {
         HTTPClient(host: host, port: apiPort, timeout: timeout)
     }
 

@@ -75,7 +75,7 @@ final class HTTPClient {
     /// - Parameters:
     ///   - host: an IPv4 address.
     ///   - timeout: seconds that a node may stay silent.
-    init(host: String = "127.0.0.1", port: Int, timeout: Int = 8) {
+    init(host: String = "127.0.0.1", port: Int, timeout: Int = Int(hangTimeout)) {
         self.host = host
         self.port = port
         self.timeout = timeout

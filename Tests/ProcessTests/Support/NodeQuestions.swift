@@ -5,7 +5,7 @@ import VikTestSupport
 extension NodeProcess {
     /// The response to `/readyz`, or nil if the API does not respond.
     func readiness() -> HTTPAnswer? {
-        try? client(timeout: 2).request("GET", "/readyz")
+        try? client(timeout: 8).request("GET", "/readyz")
     }
 
     func waitUntilReady(within seconds: Double = hangTimeout) throws {

@@ -114,7 +114,8 @@ struct RecordingClient {
         self.number = number
         self.cluster = cluster
         self.known = known
-        clients = cluster.nodes.map { $0.client() }
+        // A frozen node must not hold up a client for long.
+        clients = cluster.nodes.map { $0.client(timeout: 8) }
     }
 
     mutating func put(_ key: String) {

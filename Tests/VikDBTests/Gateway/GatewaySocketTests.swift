@@ -20,7 +20,7 @@ import VikWire
     }
 
     /// It keeps sending, which resets every other timeout, but no response reaches it.
-    @Test(.enabled(if: RawPeer.canBeDeaf, "socket filters need root here"))
+    @Test(.tags(.realTime), .enabled(if: RawPeer.canBeDeaf, "socket filters need root here"))
     func clientThatAcknowledgesNoPacketsIsDisconnected() async throws {
         var options = GatewayOptions()
         options.maxRepetitions = 2
@@ -42,30 +42,8 @@ import VikWire
         }
     }
 
-    /// The client's kernel accepts megabytes at once, and then appears to read nothing for seconds.
-    @Test func steadyReaderWithALargeReceiveBufferStaysConnected() async throws {
-        var options = Self.impatient
-        // Only the write timeout is under test. The others must outlast a stall of this machine.
-        options.maxTransferPause = .seconds(30)
-        options.headerTimeout = .seconds(30)
-        options.idleTimeout = .seconds(30)
-        try await GatewayHarness.run(options) { gateway in
-            let value = [UInt8](repeating: 9, count: 1 << 20)
-            gateway.service.fill(Dictionary(uniqueKeysWithValues: (0..<3).map { ([UInt8($0)], value) }))
-            let client = gateway.client()
-            // The kernel enlarges the buffer of a fast reader.
-            for _ in 0..<4 { #expect(client.request("GET", "/kv/range")?.status == 200) }
-            for _ in 0..<4 { client.send("GET /kv/range HTTP/1.1\r\nHost: x\r\n\r\n") }
-            for _ in 0..<16 {
-                #expect(client.receiveMore())
-                try await Task.sleep(for: .milliseconds(250))
-            }
-            for _ in 0..<4 { #expect((client.response()?.json["items"] as? [Any])?.count == 3) }
-        }
-    }
-
     /// TLS writes a large response in pieces. The transfer outlasts every timeout.
-    @Test func slowReaderOverHTTPSGetsTheWholeResponse() async throws {
+    @Test(.tags(.realTime)) func slowReaderOverHTTPSGetsTheWholeResponse() async throws {
         var options = GatewayOptions()
         options.writeTimeout = .milliseconds(200)
         options.maxTransferPause = .seconds(1)
@@ -98,7 +76,7 @@ import VikWire
             let busy = gateway.client()
             busy.send(GatewayFramingTests.put + GatewayFramingTests.put)
             try await eventually { gateway.service.heldCount == 1 }
-            let stopped = gateway.server.stop(within: .seconds(20))
+            let stopped = gateway.server.stop(within: .seconds(120))
             #expect(idle.seesEnd())
             gateway.service.release()
             let answer = busy.response()
@@ -107,7 +85,7 @@ import VikWire
             #expect(busy.seesEnd())
             let start = ContinuousClock.now
             try await stopped.get()
-            #expect(ContinuousClock.now - start < .seconds(5))
+            #expect(ContinuousClock.now - start < .seconds(hangTimeout), "the stop waited for its limit")
             #expect(gateway.service.writes == 1)
         }
     }

@@ -138,7 +138,7 @@ import VikWire
         }
     }
 
-    @Test func silentAndTricklingHandshakesTimeOut() async throws {
+    @Test(.tags(.realTime)) func silentAndTricklingHandshakesTimeOut() async throws {
         try await Self.pair(configure: { $0.handshakeTimeout = .milliseconds(300) }) { node, _ in
             let silent = try await RawPeer.dial(node.port)
             let trickling = try await RawPeer.dial(node.port)

@@ -43,6 +43,7 @@ def test_writes_work_when_only_followers_are_listed(cluster, key):
     assert vikdb.Client(followers[:1], timeout=PATIENCE).increment(key) == 2
 
 
+@pytest.mark.real_time
 def test_a_write_that_reached_no_node_was_not_applied():
     with socket.socket() as unused:
         unused.bind(("127.0.0.1", 0))
@@ -52,6 +53,7 @@ def test_a_write_that_reached_no_node_was_not_applied():
     assert caught.value.outcome == "not_applied"
 
 
+@pytest.mark.real_time
 def test_a_write_that_got_no_response_has_an_unknown_outcome():
     with socket.create_server(("127.0.0.1", 0)) as silent:
         with pytest.raises(vikdb.Unavailable, match="may have taken effect") as caught:
@@ -77,6 +79,7 @@ def test_a_proxy_whose_node_is_down_is_retried(fake_node):
     assert vikdb.Client(node.url, timeout=PATIENCE).put("a", "b") == 7
 
 
+@pytest.mark.real_time
 def test_a_hung_name_lookup_does_not_outlast_the_timeout(monkeypatch):
     release = threading.Event()
 

@@ -237,6 +237,7 @@ def test_a_lock_outlasts_its_block_when_the_loop_shuts_down(async_db, db, key):
     assert db.get(key) is None
 
 
+@pytest.mark.real_time
 async def test_a_block_whose_renewals_are_cancelled_is_cancelled_too(async_db, key):
     tasks_before = asyncio.all_tasks()
     with pytest.raises(vikdb.LockLost, match="task was cancelled"):

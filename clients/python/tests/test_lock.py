@@ -194,6 +194,7 @@ def test_held_turns_false_by_the_clock_alone(db, key, monkeypatch):
     assert readings == [True, False, False]
 
 
+@pytest.mark.real_time
 def test_a_lease_is_counted_from_when_its_renewal_was_sent(fake_node):
     arrivals = []
 
@@ -221,6 +222,7 @@ def test_a_lease_that_cannot_be_renewed_is_not_revoked_before_its_block_ends(fak
     assert "DELETE" in {request.command for request in node.requests}
 
 
+@pytest.mark.real_time
 def test_a_paused_holder_knows_at_once_that_it_has_lost(cluster, db, key, program):
     source = """
         import os, signal, sys, vikdb
@@ -239,6 +241,7 @@ def test_a_paused_holder_knows_at_once_that_it_has_lost(cluster, db, key, progra
         assert db.get(key).version == lock.fence
 
 
+@pytest.mark.real_time
 def test_a_holder_keeps_its_lock_while_the_leader_is_frozen(vikdb_cluster):
     leader = vikdb_cluster.leader()
     db = vikdb.Client(endpoints_from(vikdb_cluster, leader), timeout=PATIENCE)
@@ -302,6 +305,7 @@ async def test_a_lease_block_deletes_its_keys_at_its_end(async_db, key):
 FROZEN = Reply(200, b"", hangs=True)
 
 
+@pytest.mark.real_time
 def test_a_deleted_key_is_noticed_though_a_load_balancer_sends_polls_and_some_reads_to_a_frozen_node(
     cluster, db, key, fake_node
 ):
@@ -317,6 +321,7 @@ def test_a_deleted_key_is_noticed_though_a_load_balancer_sends_polls_and_some_re
         lock.lost.wait(PATIENCE)
 
 
+@pytest.mark.real_time
 def test_a_holders_slow_reads_do_not_move_the_clients_other_calls(cluster, key, fake_node):
     leader = cluster.leader().url
     is_held = threading.Event()
@@ -338,6 +343,7 @@ def test_a_holders_slow_reads_do_not_move_the_clients_other_calls(cluster, key, 
         assert client._router.route.position == position
 
 
+@pytest.mark.real_time
 def test_a_holder_that_can_renew_but_cannot_see_its_key_gives_up(cluster, key, fake_node):
     leader = cluster.leader().url
     is_blind = threading.Event()

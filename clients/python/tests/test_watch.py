@@ -77,6 +77,7 @@ def test_a_node_that_stops_sending_progress_is_left(fake_node, monkeypatch):
     assert query(frozen.requests[0])["progress"] == ["1"]
 
 
+@pytest.mark.real_time
 def test_a_node_without_frequent_progress_is_kept_as_long_as_it_answers_probes(fake_node, monkeypatch):
     monkeypatch.setattr(_watch, "PROGRESS_SILENCE", 2)
     older = fake_node(

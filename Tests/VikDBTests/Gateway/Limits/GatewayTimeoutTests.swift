@@ -126,4 +126,20 @@ import VikWire
             #expect(second.response()?.code == "overloaded")
         }
     }
+
+    /// The client's kernel accepts a buffer at once, and then nothing for much longer than the write timeout.
+    @Test func steadyReaderWithALargeReceiveBufferStaysConnected() throws {
+        var options = options
+        options.writeTimeout = .milliseconds(200)
+        try EmbeddedGateway.run(options) { gateway in
+            gateway.service.fill([[1]: [UInt8](repeating: 9, count: 1 << 20)])
+            let client = try gateway.client()
+            client.send("GET /kv/range HTTP/1.1\r\nHost: x\r\n\r\n")
+            for _ in 0..<16 {
+                gateway.advance(by: .seconds(3))
+                #expect(client.receiveMore())
+            }
+            #expect((client.response()?.json["items"] as? [Any])?.count == 1)
+        }
+    }
 }

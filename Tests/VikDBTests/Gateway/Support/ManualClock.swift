@@ -19,7 +19,7 @@ final class ManualClock: Sendable {
     /// Returns once the node has seen the new time.
     func advance(milliseconds: UInt64) throws {
         nanoseconds.withLock { $0.target += milliseconds * 1_000_000 }
-        try poll(within: 60, for: "the node to read its clock") {
+        try poll(for: "the node to read its clock") {
             nanoseconds.withLock { $0.now == $0.target } ? () : nil
         }
     }

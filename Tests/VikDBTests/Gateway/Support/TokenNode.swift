@@ -43,7 +43,7 @@ struct TokenNode {
     func audit() throws -> [String] {
         let mark = "mark\(UInt32.random(in: 0 ... .max))"
         _ = try send("DELETE", "/auth/tokens/" + mark, as: admin)
-        return try poll(within: 30, for: "the audit log") {
+        return try poll(for: "the audit log") {
             let text = (try? String(contentsOfFile: directory + "/audit", encoding: .utf8)) ?? ""
             return text.contains(mark) ? text.split(separator: "\n").map(String.init) : nil
         }

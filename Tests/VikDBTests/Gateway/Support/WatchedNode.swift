@@ -23,7 +23,7 @@ struct WatchedNode: Sendable {
     }
 
     func waitForWatchers(_ count: Int) throws {
-        try poll(within: 60, for: "\(count) watchers") {
+        try poll(for: "\(count) watchers") {
             client().request("GET", "/metrics")?.text.contains("\nvikdb_watchers \(count)\n") == true ? () : nil
         }
     }
@@ -87,7 +87,7 @@ func withNode(
         let node = try Node.start(settings, logger: logger)
         defer { if !stopsItself { node.stop() } }
         let port = try #require(node.api.port)
-        try poll(within: 60, for: "readiness") {
+        try poll(for: "readiness") {
             TestClient(port: port).request("GET", "/readyz")?.status == 200 ? () : nil
         }
         try body(WatchedNode(port: port) { _ = node.stop() })

@@ -40,9 +40,9 @@ import VikWire
             let cluster = try page(node).clusterID
             #expect(archive(node) == nil)
             try node.write("PUT", "/cluster/archive?cluster=\(cluster)&through=\(version)")
-            _ = try poll(within: 20, for: "the report") { archive(node) }
+            _ = try poll(for: "the report") { archive(node) }
             let later = try node.put("k", "2")
-            try poll(within: 20, for: "a lag") { archive(node)?["lag_seconds"] ?? 0 > 0 ? () : nil }
+            try poll(for: "a lag") { archive(node)?["lag_seconds"] ?? 0 > 0 ? () : nil }
             #expect(node.client().request("GET", "/metrics")?.text.contains("vikdb_archive_index \(version)\n") == true)
 
             // A report is no write, and a late one does not take the newer one back.
@@ -50,11 +50,11 @@ import VikWire
                 try node.write("PUT", "/cluster/archive?cluster=\(cluster)&through=\(index)")
             }
             let current = ["index": Int(later), "lag_seconds": 0]
-            try poll(within: 20, for: "the report") { archive(node) == current ? () : nil }
+            try poll(for: "the report") { archive(node) == current ? () : nil }
             #expect((try? poll(within: 3, for: "a change") { archive(node) == current ? nil : true }) == nil)
 
             try node.write("DELETE", "/cluster/archive")
-            try poll(within: 20, for: "the end of monitoring") { archive(node) == nil ? () : nil }
+            try poll(for: "the end of monitoring") { archive(node) == nil ? () : nil }
         }
     }
 
@@ -68,7 +68,7 @@ import VikWire
             let now = WallClock.now.seconds
             try node.write("PUT", target + "\(version)&backup=2&backup_time=\(now - 500)&backup_due=\(now - 100)")
             try node.write("PUT", target + "\(version)&backup=1&backup_time=\(now - 9_000)")
-            _ = try poll(within: 20, for: "the report") { archive(node) }
+            _ = try poll(for: "the report") { archive(node) }
             #expect(500..<600 ~= archive(node)?["full_backup_age_seconds"] ?? 0)
             #expect(100..<200 ~= archive(node)?["full_backup_overdue_seconds"] ?? 0)
             let metrics = node.client().request("GET", "/metrics")?.text ?? ""
@@ -76,7 +76,7 @@ import VikWire
             #expect(metrics.contains("vikdb_archive_full_backup_overdue_seconds 1"))
 
             try node.write("PUT", target + "0&lost=true")
-            try poll(within: 20, for: "a lag") { archive(node)?["lag_seconds"] ?? 0 > 0 ? () : nil }
+            try poll(for: "a lag") { archive(node)?["lag_seconds"] ?? 0 > 0 ? () : nil }
             #expect(archive(node)?["index"] == 0 && archive(node)?["full_backup_age_seconds"] == nil)
         }
     }

@@ -16,7 +16,7 @@ import VikTestSupport
         let client = node.client()
         let body = #"{"name":"YQ==","lease":\#(lease)}"#
         client.send("POST /v3/lock/lock HTTP/1.1\r\nHost: x\r\nContent-Length: \(body.utf8.count)\r\n\r\n" + body)
-        try poll(within: 30, for: "\(count) waiters") { waiters(node) == count ? () : nil }
+        try poll(for: "\(count) waiters") { waiters(node) == count ? () : nil }
         return client
     }
 
@@ -121,11 +121,11 @@ import VikTestSupport
             try node.waitForWatchers(1)
             usleep(500_000)
             gone.closeOutput()
-            try poll(within: 30, for: "an empty queue") { waiters(node) == 0 ? () : nil }
+            try poll(for: "an empty queue") { waiters(node) == 0 ? () : nil }
         }
     }
 
-    @Test func waiterThatLeavesSoonDoesNotGetTheLock() throws {
+    @Test(.tags(.realTime)) func waiterThatLeavesSoonDoesNotGetTheLock() throws {
         try withNode { node throws in
             _ = key(try request(node, lease: 5, thenWaiters: 0))
             let gone = try request(node, lease: 9, thenWaiters: 1)
@@ -133,7 +133,7 @@ import VikTestSupport
             gone.closeOutput()
             try post(node, "lock/unlock", #"{"key":"\#(base64("a/5"))"}"#)
             #expect(gone.response()?.json["code"] as? Int == 14)
-            try poll(within: 30, for: "a free lock") { holder(node) == nil ? () : nil }
+            try poll(for: "a free lock") { holder(node) == nil ? () : nil }
         }
     }
 

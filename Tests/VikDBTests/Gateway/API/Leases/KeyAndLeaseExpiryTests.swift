@@ -14,7 +14,7 @@ import VikTestSupport
     /// made up, so an expiry that is late for any other reason still fails.
     private static func waitForExpiry(_ node: WatchedNode, _ clock: ManualClock, until isOver: () -> Bool) throws {
         var added: UInt64 = 0
-        try poll(within: 30, for: "the expiry") {
+        try poll(for: "the expiry") {
             if isOver() { return () }
             let metrics = try #require(node.client().request("GET", "/metrics")).text
             let seconds = try #require(metrics.firstMatch(of: /\nvikdb_clock_standstill_seconds_total (\S+)/)).1

@@ -5,7 +5,7 @@ export SWIFT ?= swift
 export VIKDB_PINNED = 1
 
 .PHONY: build run test suite lint api-check etcd-check archive-check monitoring-check ui-check dist deb deb-check \
-	install-check compat-check upgrade-check simulation-check soak coverage sanitize bench docs format clean
+	install-check compat-check upgrade-check simulation-check release-check soak coverage sanitize bench docs format clean
 
 build:
 	@scripts/prerequisites.sh build
@@ -93,10 +93,15 @@ upgrade-check:
 	@scripts/prerequisites.sh test
 	@scripts/upgrade-check.sh $(COMMIT)
 
-# The simulator on all its fixed seeds, of which `make test` runs a sample.
+# The simulator on all its fixed seeds, of which `make test` runs a sample, and CI the 200 that cover all its events.
+SEEDS ?= 400
 simulation-check:
 	@scripts/prerequisites.sh build
-	exec env VIK_SIM_SEEDS=400 VIK_TEST_SECONDS=3600 scripts/test.sh --only RandomSeedsTests
+	exec env VIK_SIM_SEEDS=$(SEEDS) VIK_TEST_SECONDS=3600 scripts/test.sh --only RandomSeedsTests
+
+# Every check that CI leaves out. Needs root.
+release-check:
+	@scripts/release-check.sh
 
 # The simulator on fresh seeds: make soak MINUTES=30. SEED=n replays one with its trace.
 MINUTES ?= 30

@@ -188,7 +188,7 @@ struct JSONReader {
     }
 
     /// The bytes of a string with its escapes resolved. Non-ASCII escapes become UTF-8.
-    private func unescaped(_ literal: StringLiteral, _ bytes: Span<UInt8>) throws(HTTPFailure) -> [UInt8] {
+    func unescaped(_ literal: StringLiteral, _ bytes: Span<UInt8>) throws(HTTPFailure) -> [UInt8] {
         var text: [UInt8] = []
         text.reserveCapacity(literal.range.count)
         var offset = literal.range.lowerBound

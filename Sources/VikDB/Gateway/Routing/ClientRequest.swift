@@ -55,7 +55,7 @@ final class ClientRequest {
             endpoint = try EtcdRoutes.find(method, target)
             handler = try endpoint.parse(Span(), Span(), host.options.limits)
         } else {
-            (endpoint, handler) = try EndpointTable.find(method, target, host.options.limits)
+            (endpoint, handler) = try EndpointTable.find(method, target, hasBody: fields.hasBody, host.options.limits)
         }
         self.endpoint = endpoint
         self.method = method
@@ -138,8 +138,11 @@ final class ClientRequest {
         let takesLong = endpoint.traits.contains(.readsEverything)
         guard let limit else {
             guard length <= GatewayOptions.maxDiscardedBytes else { throw .bodyWithoutUse }
+            // It is kept for ``UnusedBody``. But on a route that needs no token, anybody could hold memory that way.
+            let isSmall = !fields.isChunked && length < GatewayOptions.countedBodyBytes
+            let isOpen = if case .open = endpoint.access { true } else { false }
             return HTTPExchange.RequestLimits(
-                maxBody: GatewayOptions.maxDiscardedBytes, keepsBody: rejectsFields, takesLong: takesLong)
+                maxBody: GatewayOptions.maxDiscardedBytes, keepsBody: isSmall || !isOpen, takesLong: takesLong)
         }
         guard length <= limit.bytes else { throw limit.failure }
         return HTTPExchange.RequestLimits(maxBody: limit.bytes, keepsBody: true, takesLong: takesLong)
@@ -204,8 +207,9 @@ final class ClientRequest {
         if try currentAccess()?.check() == .needsCatchUp { return catchUp(body: body, nil) }
         // A quote indicates a field of JSON, and an equals sign one of a form.
         if body.readableBytes > 0, rejectsFields, body.readableBytesView.contains(where: "\"=".utf8.contains) {
-            throw .malformed("this request takes no fields, expected an empty body")
+            throw .malformed("this request takes no fields, expected an empty body, and any parameters in the URL")
         }
+        if body.readableBytes > 0, endpoint.body == nil { try UnusedBody(of: endpoint, context).check(body) }
         let step = try handler.serve(body, context)
         return try begin(step)
     }

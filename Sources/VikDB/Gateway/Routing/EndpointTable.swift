@@ -97,7 +97,6 @@ enum EndpointTable {
     private static let node =
         [
             Endpoint("/health", reading, .open, .probe) { _, _, _ in StatusHandler { .health($0.status) } },
-            // Uses the status exactly as published, because the probe checks its age.
             Endpoint("/livez", reading, .open, .probe) { _, _, _ in StatusHandler { .live($0.status) } },
             Endpoint("/readyz", reading, .open, .probe) { _, query, _ in
                 // Probes have always ignored parameters that they do not know.
@@ -212,7 +211,7 @@ enum EndpointTable {
     /// - Parameter target: in origin form, `/path?query`.
     /// - Throws: a 404 for an unknown path, a 405 for an unsupported method, or any error from ``Endpoint/parse``.
     static func find(
-        _ method: RequestMethod, _ target: String, _ limits: GatewayLimits
+        _ method: RequestMethod, _ target: String, hasBody: Bool, _ limits: GatewayLimits
     ) throws(HTTPFailure) -> (endpoint: Endpoint, handler: any RequestHandler) {
         let bytes = target.utf8.span
         let mark = bytes.firstOffset(of: UInt8(ascii: "?")) ?? bytes.count
@@ -228,7 +227,9 @@ enum EndpointTable {
                 try check(query, for: endpoint)
                 return (endpoint, handler)
             } catch {
-                throw error.ofWrite(unless: !endpoint.isWrite)
+                let failure = error.ofWrite(unless: !endpoint.isWrite)
+                guard hasBody, endpoint.body == nil, failure.status == .badRequest else { throw failure }
+                return (endpoint, DeferredRejection(failure: failure))
             }
         }
         let paths = resources.map(\.path).filter { !$0.contains(":id") && !$0.hasPrefix("/ui/") }

@@ -3,7 +3,7 @@ import VikWire
 
 /// The `Idempotency-Key` and `Idempotency-Since` headers of a write.
 struct IdempotencyFields: Equatable {
-    private var key: [UInt8]?
+    private(set) var key: [UInt8]?
     private var since: LogIndex = 0
     /// Why one of the headers is invalid. Only the message is stored, because this property takes space in every
     /// request.

@@ -105,7 +105,7 @@ final class RequestContext {
     let preconditions: Preconditions
     /// Whether the client can retry the write without it being applied twice.
     var isIdempotent: Bool { !idempotency.isEmpty }
-    private let idempotency: IdempotencyFields
+    let idempotency: IdempotencyFields
     /// See ``RequestFields``.
     let isHTTP10: Bool
     let acceptsEvents: Bool

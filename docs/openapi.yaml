@@ -3437,7 +3437,9 @@ components:
       const: true
     Hint:
       type: string
-      description: Present only if the key in the path is a word that happens to be valid Base64, such as `greeting`.
+      description: |
+        Names the leader in a redirect. Also present if the key in the path is a word that happens to be valid Base64,
+        such as `greeting`.
     FailureCode:
       description: A machine-readable error code. Its meaning never changes.
       enum:

@@ -45,6 +45,8 @@ package struct LeaderRedirect: Sendable {
         } else if let leader {
             failure = HTTPFailure(.notLeader, "not the leader, redirecting to leader")
             failure.location = leader.url + request.target
+            let place = [name, leader.url].compactMap(\.self).joined(separator: " at ")
+            failure.hint = "the leader is \(place); follow the redirect with curl -L, or add forward=true to the query"
         } else {
             failure = .tryAgain(.noLeader, "not the leader, and no leader is known at the moment, try again")
         }

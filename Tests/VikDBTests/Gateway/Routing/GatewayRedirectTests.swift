@@ -22,6 +22,7 @@ import VikWire
                 let path = target.replacingOccurrences(of: "http://evil.example", with: "")
                 #expect(answer.headers["location"] == "http://10.0.0.1:8080" + path)
                 #expect(answer.error == "not the leader, redirecting to leader")
+                #expect((answer.json["hint"] as? String)?.contains(/node1 at http.*curl -L/) == true)
                 #expect(answer.outcome == "not_applied")
             }
             // Reads are served locally.

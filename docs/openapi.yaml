@@ -2970,13 +2970,15 @@ components:
             retry_ms: {type: integer, minimum: 0}
     Base64:
       type: string
-      description: Standard Base64 with padding. Non-canonical encodings return 400.
+      description: Standard Base64. A request may leave out the padding and have line breaks; a response never does.
       contentEncoding: base64
-      pattern: "^([0-9A-Za-z+/]{4})*([0-9A-Za-z+/]{2}[AEIMQUYcgkosw048]=|[0-9A-Za-z+/][AQgw]==)?$"
+      pattern: "^(([0-9A-Za-z+/][\\r\\n]*){4})*\
+        (([0-9A-Za-z+/][\\r\\n]*){2}[AEIMQUYcgkosw048][\\r\\n]*(=[\\r\\n]*)?\
+        |[0-9A-Za-z+/][\\r\\n]*[AQgw][\\r\\n]*(=[\\r\\n]*=[\\r\\n]*)?)?$"
     Key:
       allOf: [{$ref: "#/components/schemas/Base64"}]
       description: 1 to 4,096 bytes (`-max-key-bytes`) in Base64.
-      minLength: 4
+      minLength: 2
       maxLength: 5464
     Value:
       allOf: [{$ref: "#/components/schemas/Base64"}]

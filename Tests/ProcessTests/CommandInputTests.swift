@@ -104,5 +104,21 @@ extension ProcessTests {
             let run = try shell.run("vikdb " + command)
             #expect(run.errors.contains(mention), "\(run.errors)")
         }
+
+        @Test func base64MayBeWrappedOrUnpadded() throws {
+            let run = try shell.run(
+                #"""
+                v=$(seq 100 | tr -d '\n'); wrapped=$(printf %s "$v" | base64); url=$VIKDB_ENDPOINTS/kv
+                {
+                    curl -fsS -X PUT $url/YQ -d "{\"value\":\"$wrapped\"}"
+                    curl -fsS $url/batch -d "{\"keys\":[\"Yg\",\"Yw\"],\"values\":[\"$wrapped\\r\",\"$wrapped\\n\"]}"
+                    printf '{"key":"%s","value":"%s"}\n' ZA "$wrapped" ZQ "$wrapped" | vikdb import -
+                    vikdb put -key-encoding base64 Zg "$v"
+                } >/dev/null
+                vikdb scan | grep -cx "[a-f].$v"
+                curl -s -o /dev/null -w '%{http_code}' $url/batch -d '{"keys":["\n"],"values":[""]}'
+                """#)
+            #expect(run.output == "6\n400", "\(run.errors)")
+        }
     }
 }

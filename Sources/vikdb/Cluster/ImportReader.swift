@@ -42,7 +42,7 @@ struct ImportReader {
             guard let object = try nextObject() else { return false }
             problem = batch.append(object: object.span, isInArray: format == .array)
         } else {
-            guard let line = try nextLine() else { return false }
+            guard let line = try nextRecord() else { return false }
             problem = batch.append(line: line.span)
         }
         if let problem { throw failure(problem) }
@@ -75,6 +75,22 @@ struct ImportReader {
             }
             try readMore()
         }
+    }
+
+    /// The next line, joined with those that continue one of its strings, as the output of `base64` does.
+    private mutating func nextRecord() throws(CommandFailure) -> [UInt8]? {
+        guard var record = try nextLine() else { return nil }
+        guard !record.suffix(2).contains(UInt8(ascii: "}")), record.contains(UInt8(ascii: "{")) else { return record }
+        var quotes = record.count { $0 == UInt8(ascii: "\"") }
+        while !quotes.isMultiple(of: 2), record.count <= DocumentSplitter.maxObjectBytes {
+            if pending.isEmpty, !isAtEnd { try readMore() }
+            // A record that was cut off is reported with its own line.
+            guard let first = pending.first, first != UInt8(ascii: "{"), let line = try nextLine() else { break }
+            record.append(UInt8(ascii: "\n"))
+            record += line
+            quotes += line.count { $0 == UInt8(ascii: "\"") }
+        }
+        return record
     }
 
     /// The next line without its newline; nil at the end of the input.

@@ -14,7 +14,8 @@ enum KeyEncoding: String, CaseIterable, ExpressibleByArgument {
         switch self {
         case .text: return Data(text.utf8)
         case .base64:
-            guard let bytes = Data(base64Encoded: text) else {
+            let digits = Array(text.utf8)
+            guard let bytes = Data(base64Encoded: text) ?? (try? Data(Base64.decode(digits.span, .either))) else {
                 throw CommandFailure("\"\(LogText.escaped(text))\" is not Base64", status: EX_USAGE)
             }
             return bytes

@@ -30,8 +30,11 @@ import VikWire
             let command = try RequestBody.put(key: [1], ByteBuffer(bytes: input), Self.limits).command
             var value: [UInt8]?
             try Command.forEachOperation(in: command) { _, _, put in value = put.map { Array($0) } }
-            let object = try #require(try JSONSerialization.jsonObject(with: Data(input)) as? [String: Any])
-            let text = try #require(object["value"] as? String)
+            // Foundation accepts neither line breaks nor missing padding.
+            let line = Data(input.filter { $0 != 10 && $0 != 13 })
+            let object = try #require(try JSONSerialization.jsonObject(with: line) as? [String: Any])
+            var text = try #require(object["value"] as? String).filter { !$0.isNewline }
+            while !text.count.isMultiple(of: 4) { text += "=" }
             try #require(value == Data(base64Encoded: text).map { Array($0) } && value!.count <= 24)
         }
     }
@@ -69,7 +72,7 @@ import VikWire
 
     // MARK: Targets
 
-    /// A key has only one encoding, apart from alphabet, padding and percent-encoding.
+    /// A key has only one encoding, apart from alphabet, padding, line breaks and percent-encoding.
     @Test func acceptedKeysHaveOneCanonicalEncoding() {
         fuzz(["/kv/YWJjZGVm", "/kv/%2B_-%2f?consistency=linearizable", "/kv/-_8=", "/kv/%59Q"]) { input, _ in
             let target = try RequestTarget.originForm(String(decoding: input, as: UTF8.self)).target
@@ -79,7 +82,9 @@ import VikWire
             let name = try #require(path.removingPercentEncoding)
             let text = name.replacing("-", with: "+").replacing("_", with: "/")
             let padding = CharacterSet(charactersIn: "=")
-            try #require(text.trimmingCharacters(in: padding) == base64(key).trimmingCharacters(in: padding))
+            try #require(
+                text.filter { !$0.isNewline }.trimmingCharacters(in: padding)
+                    == base64(key).trimmingCharacters(in: padding))
         }
     }
 

@@ -1,18 +1,18 @@
 import NIOCore
 
-/// Strict Base64 (RFC 4648): each byte sequence has exactly one encoding.
+/// Base64 (RFC 4648). Each byte sequence has one encoding, apart from alphabet, padding and line breaks.
 ///
 /// It works on the bytes of the request in place. Foundation's needs a String or Data for each text, and supports
 /// neither the URL-safe alphabet nor optional padding.
 package enum Base64 {
-    enum Alphabet {
-        /// `+` and `/`, padding required: keys and values in JSON.
+    package enum Alphabet {
+        /// `+` and `/`: keys and values in JSON.
         case standard
-        /// The URL-safe or the standard alphabet, but not a mix; padding optional: keys in a request target.
+        /// The URL-safe or the standard alphabet, but not a mix: keys in a request target.
         case either
     }
 
-    enum Failure: Error, Equatable {
+    package enum Failure: Error, Equatable {
         case length
         case character(offset: Int)
         case trailingBits
@@ -34,12 +34,9 @@ package enum Base64 {
     /// The number of bytes that `text` decodes to if all its characters are valid.
     ///
     /// - Throws: ``Failure/length`` if the length is invalid for Base64.
-    static func decodedCount(_ text: Span<UInt8>, _ alphabet: Alphabet) throws(Failure) -> Int {
+    static func decodedCount(_ text: Span<UInt8>) throws(Failure) -> Int {
         let digits = text.count - paddingCount(text)
-        switch alphabet {
-        case .standard: guard text.count % 4 == 0 else { throw .length }
-        case .either: guard text.count % 4 == 0 || digits == text.count else { throw .length }
-        }
+        guard text.count % 4 == 0 || digits == text.count else { throw .length }
         guard digits % 4 != 1 else { throw .length }
         return digits * 3 / 4
     }
@@ -50,7 +47,7 @@ package enum Base64 {
     static func decode(
         _ text: Span<UInt8>, _ alphabet: Alphabet, into output: inout OutputSpan<UInt8>
     ) throws(Failure) {
-        _ = try decodedCount(text, alphabet)
+        _ = try decodedCount(text)
         let digits = text.count - paddingCount(text)
         if alphabet == .either, isURLSafe(text) {
             try decode(text, digits, urlSafeValues.span, into: &output)
@@ -59,8 +56,28 @@ package enum Base64 {
         }
     }
 
-    static func decode(_ text: Span<UInt8>, _ alphabet: Alphabet) throws(Failure) -> [UInt8] {
-        let count = try decodedCount(text, alphabet)
+    /// Decodes a text that may be wrapped over several lines.
+    package static func decode(_ text: Span<UInt8>, _ alphabet: Alphabet) throws(Failure) -> [UInt8] {
+        do throws(Failure) {
+            return try decodeLine(text, alphabet)
+        } catch {
+            guard let line = unwrapped(text) else { throw error }
+            return try decodeLine(line.span, alphabet)
+        }
+    }
+
+    /// Removes the line breaks that `base64` and many libraries insert. Call it only after a failure, so that other
+    /// texts cost nothing.
+    ///
+    /// - Returns: nil if there are none, or if one comes first. So only an empty text decodes to no bytes.
+    static func unwrapped(_ text: Span<UInt8>) -> [UInt8]? {
+        let line = text.withUnsafeBufferPointer { $0.filter { $0 != UInt8(ascii: "\n") && $0 != UInt8(ascii: "\r") } }
+        guard line.count < text.count, line.first == text[0] else { return nil }
+        return line
+    }
+
+    private static func decodeLine(_ text: Span<UInt8>, _ alphabet: Alphabet) throws(Failure) -> [UInt8] {
+        let count = try decodedCount(text)
         var failure: Failure?
         let bytes = [UInt8](capacity: count) { output in
             do throws(Failure) {

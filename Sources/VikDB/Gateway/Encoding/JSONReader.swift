@@ -312,6 +312,8 @@ struct ByteStrings {
         try reader.withBase64(literal, in: body, limit, name: name()) { text, count throws(Base64.Failure) in
             // Otherwise it would write to the storage that all empty arrays of the process share.
             guard count > 0 else { return }
+            // An attempt that failed at a line break has left its first bytes.
+            bytes.removeLast(bytes.count - (ends.last ?? 0))
             try bytes.append(addingCapacity: count) { output throws(Base64.Failure) in
                 try Base64.decode(text, .standard, into: &output)
             }
@@ -321,7 +323,8 @@ struct ByteStrings {
 }
 
 extension JSONReader {
-    /// Calls `decode` with a standard Base64 string and its decoded length, `count`.
+    /// Calls `decode` with a standard Base64 string and its decoded length, `count`. If that fails and the string has
+    /// line breaks, it is called again without them.
     ///
     /// - Throws: a 400 if it is not Base64, a 413 if it has more bytes than `limit`. Strings that are far too long are
     ///   rejected before anything is allocated for them.
@@ -330,18 +333,30 @@ extension JSONReader {
         decode: (_ text: Span<UInt8>, _ count: Int) throws(Base64.Failure) -> Void
     ) throws(HTTPFailure) {
         try withText(of: literal, in: bytes) { text throws(HTTPFailure) in
-            // Four characters encode three bytes, and padding subtracts at most two.
-            let estimate = text.count / 4 * 3
-            guard estimate <= limit.value + 2 else { throw .tooLarge("\(name()) is about \(estimate) bytes", limit) }
-            let count: Int
-            do throws(Base64.Failure) {
-                count = try Base64.decodedCount(text, .standard)
-                try decode(text, count)
+            do throws(HTTPFailure) {
+                try Self.decodeLine(text, limit, name: name, decode)
             } catch {
-                throw .malformed("\(name()) is not standard Base64: \(error.sentence)")
+                guard let line = Base64.unwrapped(text) else { throw error }
+                try Self.decodeLine(line.span, limit, name: name, decode)
             }
-            guard count <= limit.value else { throw .tooLarge("\(name()) is \(count) bytes", limit) }
         }
+    }
+
+    private static func decodeLine(
+        _ text: Span<UInt8>, _ limit: GatewayLimits.Limit, name: () -> String,
+        _ decode: (_ text: Span<UInt8>, _ count: Int) throws(Base64.Failure) -> Void
+    ) throws(HTTPFailure) {
+        // Four characters encode three bytes, and padding subtracts at most two.
+        let estimate = text.count / 4 * 3
+        guard estimate <= limit.value + 2 else { throw .tooLarge("\(name()) is about \(estimate) bytes", limit) }
+        let count: Int
+        do throws(Base64.Failure) {
+            count = try Base64.decodedCount(text)
+            try decode(text, count)
+        } catch {
+            throw .malformed("\(name()) is not standard Base64: \(error.sentence)")
+        }
+        guard count <= limit.value else { throw .tooLarge("\(name()) is \(count) bytes", limit) }
     }
 }
 

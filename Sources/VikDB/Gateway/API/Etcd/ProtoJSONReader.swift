@@ -106,7 +106,7 @@ struct ProtoJSONReader {
     private static func decode(
         _ text: Span<UInt8>, _ name: String, _ limit: GatewayLimits.Limit
     ) throws(HTTPFailure) -> [UInt8] {
-        if let count = try? Base64.decodedCount(text, .either), count > limit.value {
+        if let count = try? Base64.decodedCount(text), count > limit.value {
             throw .tooLarge("\"\(name)\" is \(count) bytes", limit)
         }
         return try ClientBase64.decode(text) { reason in .malformed("\"\(name)\" is not Base64: \(reason)") }

@@ -21,7 +21,7 @@ import VikWire
 
     /// An error at the end is found after most of the value has been decoded.
     @Test func valueWithInvalidBase64AtItsEndIsRejected() {
-        for text in ["YWJjZGVmZ2g", "YWJjZGVmZ2hpa*==", "YWJjZGVmZ2hp=", "YWJjZGVmZ2hpa9=="] {
+        for text in ["YWJjZGVmZ", "YWJjZGVmZ2hpa*==", "YWJjZGVmZ2hp=", "YWJjZGVmZ2hpa9=="] {
             #expect(throws: HTTPFailure.self) {
                 try RequestBody.put(key: [1], ByteBuffer(string: #"{"value":"\#(text)"}"#), GatewayLimits())
             }

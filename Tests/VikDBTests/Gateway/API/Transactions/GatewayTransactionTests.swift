@@ -56,7 +56,7 @@ import VikWire
         (#"{"then":[{"op":"move","key":"YQ=="}]}"#, "unknown"),
         (#"{"then":[{"op":"put","key":"YQ=="}]}"#, "value is missing"),
         (#"{"then":[{"op":"get","key":"YQ==","value":""}]}"#, #"has "value", which "get" does not take"#),
-        (#"{"then":[{"op":"get","key":""}]}"#, "is empty"), (#"{"then":[{"op":"get","key":"YQ"}]}"#, "Base64"),
+        (#"{"then":[{"op":"get","key":""}]}"#, "is empty"), (#"{"then":[{"op":"get","key":"Y"}]}"#, "Base64"),
         (#"{"then":[{"op":"delete_range"}]}"#, "no bounds"),
         (#"{"then":[{"op":"delete_range","prefix":""}]}"#, "no bounds"),
         (#"{"then":[{"op":"delete_range","prefix":"YQ==","end_key":"Yg=="}]}"#, "one or the other"),

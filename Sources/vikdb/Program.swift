@@ -63,9 +63,7 @@ enum Program {
     /// Rejects arguments that are not valid UTF-8. Swift would replace the invalid bytes, which names a different key.
     /// Another program's arguments are passed on as bytes.
     private static func requireText(_ arguments: [String]) throws(Misuse) {
-        let runsProgram = [LockCommand.configuration, WatchCommand.configuration].contains {
-            $0.commandName == arguments.first
-        }
+        let runsProgram = AllCommands.runsProgram(arguments)
         let ownCount = runsProgram ? arguments.prefix { $0 != "--" }.count : arguments.count
         for (position, argument) in Arguments.all.enumerated().dropFirst().prefix(ownCount)
         where String(validating: argument, as: UTF8.self) == nil {

@@ -120,5 +120,18 @@ extension ProcessTests {
                 """#)
             #expect(run.output == "6\n400", "\(run.errors)")
         }
+
+        @Test(arguments: ["lock job touch -h ran", "lock -ttl 5s job touch ran --help", "watch -key job touch -h ran"])
+        func programWithoutASeparatorIsAUsageError(arguments: String) throws {
+            let run = try shell.run("vikdb " + arguments)
+            #expect(run.exit == .code(64))
+            #expect(run.errors.contains("-- touch"), "\(run.errors)")
+        }
+
+        @Test func transactionIsNotReadBeyondTheLimitOfOperations() throws {
+            let run = try shell.run("{ yes 'get k' | head -900000; echo invalid; } | vikdb txn")
+            #expect(run.exit == .code(5))
+            #expect(run.errors.contains("more than 1000 conditions and operations"), "\(run.errors)")
+        }
     }
 }

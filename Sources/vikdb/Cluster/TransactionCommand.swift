@@ -81,6 +81,12 @@ struct TransactionCommand: RemoteCommand {
         } catch {
             throw CommandFailure(error.sentence, status: EX_USAGE)
         }
+        guard !script.isTooLong else {
+            throw CommandFailure(
+                "the transaction has more than \(WireLimits.maxOperationsPerCommand) conditions and operations, the "
+                    + "most that -max-txn-operations can allow; split it, or use vikdb import",
+                status: ClusterStatus.rejected)
+        }
         for warning in script.warnings { StandardError.warn("txn", warning) }
         if output == .raw {
             StandardError.warn("txn", "-output raw is not supported here, so values are printed as text")

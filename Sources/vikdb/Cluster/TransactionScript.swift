@@ -52,8 +52,10 @@ struct TransactionScript {
     /// - Parameter key: decodes a key as written in the script.
     init(_ text: String, key: @escaping (String) throws -> Data) throws(Failure) {
         self.key = key
-        let text = text.drop { $0 == "\u{FEFF}" }
-        for line in text.split(omittingEmptySubsequences: false, whereSeparator: Self.lineEnds.contains) {
+        var rest = text.drop { $0 == "\u{FEFF}" }
+        while !rest.isEmpty, !isTooLong {
+            let line = rest.prefix { !Self.lineEnds.contains($0) }
+            rest = rest[line.endIndex...].dropFirst()
             lineNumber += 1
             guard !line.trimmed.hasPrefix("#") else { continue }
             do {
@@ -65,6 +67,9 @@ struct TransactionScript {
             }
         }
     }
+
+    /// Whether it exceeds what any node accepts. The rest of the text is then not read.
+    var isTooLong: Bool { conditions.count + then.count + otherwise.count > WireLimits.maxOperationsPerCommand }
 
     private mutating func warn(_ sentence: String) { warnings.append("line \(lineNumber): \(sentence)") }
 

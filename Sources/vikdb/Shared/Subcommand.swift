@@ -1,4 +1,5 @@
 import ArgumentParser
+import VikDB
 
 /// A synchronous command of the program, with its parsed arguments. See also ``RemoteCommand``.
 protocol Subcommand: ParsableCommand {
@@ -113,6 +114,7 @@ struct AllCommands: ParsableCommand {
             let advice = Suggestion.text("", arguments[0], among: names)
             throw Misuse(sentence: "there is no command \"\(arguments[0])\"\(advice) (vikdb -help lists them)")
         }
+        try requireSeparatorBeforeProgram(in: arguments)
         do {
             return try parseAsRoot(expandingShortHelp(in: arguments))
         } catch {
@@ -126,6 +128,33 @@ struct AllCommands: ParsableCommand {
             let text = message.replacing(/:[^\s']*@/, with: ":…@")
             throw Misuse(sentence: "\(origin)\(text) (vikdb \(name) -help lists the flags)")
         }
+    }
+
+    /// Whether the command takes another program's command line after `--`.
+    static func runsProgram(_ arguments: [String]) -> Bool {
+        [LockCommand.configuration, WatchCommand.configuration].contains { $0.commandName == arguments.first }
+    }
+
+    /// Without `--`, the program's own `-h` would print the help and succeed, although nothing has run.
+    private static func requireSeparatorBeforeProgram(in arguments: [String]) throws(Misuse) {
+        guard runsProgram(arguments), let command = command(for: arguments) else { return }
+        let takesValue = CommandLineFlag.takesValue(in: command)
+        var words = arguments.dropFirst().prefix { $0 != "--" }
+        var operands: [String] = []
+        var hasKeyFlag = false
+        while let word = words.popFirst() {
+            let flag = String(word.drop { $0 == "-" })
+            if flag == word {
+                operands.append(word)
+            } else if takesValue[flag] == true {
+                words = words.dropFirst()
+            }
+            if flag != word, flag == "key" || flag.hasPrefix("key=") { hasKeyFlag = true }
+        }
+        guard let program = operands.dropFirst(hasKeyFlag ? 0 : 1).first else { return }
+        let example = LogText.escaped("vikdb \(arguments[0]) … -- \(program.shellQuoted) …")
+        let advice = "expected one key or prefix, and any command after --, as in \(example)"
+        throw Misuse(sentence: misspelledFlag(in: Array(arguments.prefix { $0 != program })) ?? advice)
     }
 
     /// Replaces `-h`, which the parser does not know, with `-help`. Arguments after `--` are not flags.

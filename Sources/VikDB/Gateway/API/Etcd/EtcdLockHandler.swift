@@ -70,21 +70,27 @@ struct EtcdLockHandler: RequestHandler {
         let slash = ownershipKey.lastIndex(of: UInt8(ascii: "/")) ?? 0
         let keys = EtcdLockKeys(Array(ownershipKey[..<slash]))
         let isLock = slash > 0 && keys.holder.count <= WireLimits.maxKeyBytes
-        return release(isLock ? [keys.name, keys.holder] : [], ownedBy: ownershipKey, context)
+        let deletion = Transaction.Operation.deleteExisting(ownershipKey)
+        guard isLock else { return finish(with: Transaction(then: [deletion]), context) }
+        let release = Transaction(
+            conditions: [.init(key: keys.name, .value(.equal, ownershipKey))],
+            then: [.delete(key: keys.name), .delete(key: keys.holder), deletion], otherwise: [deletion])
+        return .write(context.forwarding(Proposal(release))) { written, context throws(HTTPFailure) in
+            let isReleased = try written.transaction().decision.outcome == .then
+            if isReleased { return .respond(try .etcd(at: written.version, context)) }
+            // The name may belong to data. This step can come late, when the same lease has taken the lock again.
+            let isSameTake: [Transaction.Condition] = [
+                .init(key: keys.holder, .value(.equal, ownershipKey)),
+                .init(key: keys.holder, .number(.version, .less, [written.version.rawValue])),
+            ]
+            return finish(with: Transaction(conditions: isSameTake, then: [.delete(key: keys.holder)]), context)
+        }
     }
 
-    /// Deletes the ownership key and `keys`, if the first of `keys` has the ownership key as its value. Otherwise data
-    /// or another holder has replaced that one, and this retries without it.
-    private static func release(_ keys: ArraySlice<[UInt8]>, ownedBy owner: [UInt8], _ context: RequestContext)
-        -> RequestStep
-    {
-        let transaction = Transaction(
-            conditions: keys.prefix(1).map { .init(key: $0, .value(.equal, owner)) },
-            then: keys.map { .delete(key: $0) } + [.deleteExisting(owner)])
-        return .write(context.forwarding(Proposal(transaction))) { written, context throws(HTTPFailure) in
-            guard try written.transaction().decision.outcome == .then else {
-                return release(keys.dropFirst(), ownedBy: owner, context)
-            }
+    /// Responds with success whichever branch has run.
+    private static func finish(with transaction: Transaction, _ context: RequestContext) -> RequestStep {
+        .write(context.forwarding(Proposal(transaction))) { written, context throws(HTTPFailure) in
+            _ = try written.transaction()
             return .respond(try .etcd(at: written.version, context))
         }
     }

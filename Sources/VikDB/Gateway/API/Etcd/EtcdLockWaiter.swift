@@ -174,7 +174,12 @@ final class EtcdLockWaiter {
         var transaction = Transaction(
             conditions: [.init(key: keys.holder, .number(.version, .equal, [version.rawValue]))],
             then: [.put(key: keys.holder, value: ownershipKey, .leased(lease))])
-        if restoresKey { transaction.then.append(.put(key: ownershipKey, value: [], .leased(lease))) }
+        if restoresKey {
+            transaction.then.append(.put(key: ownershipKey, value: [], .leased(lease)))
+        } else {
+            // The first step of an unlock may have deleted it since it was read.
+            transaction.conditions.append(.init(key: ownershipKey, .number(.version, .notEqual, [0])))
+        }
         return .write(context.forwarding(Proposal(transaction))) { [self] written, context throws(HTTPFailure) in
             guard try written.transaction().decision.outcome == .then else { return inspect() }
             return try respond(at: written.version, context)

@@ -2,8 +2,9 @@ import Foundation
 import Testing
 import VikDB
 import VikTestSupport
+import VikWire
 
-/// `/v3/lock` on a real node.
+/// `/v3/lock`, mostly on a real node.
 @Suite(.ownThreads) struct EtcdLockTests {
     @discardableResult
     private func post(_ node: WatchedNode, _ route: String, _ body: String) throws -> [String: Any] {
@@ -162,6 +163,31 @@ import VikTestSupport
             #expect(try node.status("POST", "/v3/lock/lock", #"{"name":"YQ=="}"#, as: token) == 403)
             #expect(try node.send("GET", "/lease", as: node.admin).text.contains(#""leases":[]"#))
             #expect(try node.status("POST", "/v3/lock/lock", #"{"name":"Yg=="}"#, as: token) == 200)
+        }
+    }
+
+    @Test(arguments: [false, true]) func delayedUnlockReleasesOnlyTheTakeBeforeIt(isTakenAgain: Bool) throws {
+        try EmbeddedGateway.run { gateway in
+            let holderKey = ".vikdb/waiters/1:a/holder"
+            func put(_ key: String, _ value: String) throws {
+                _ = try gateway.client().request("PUT", "/raw/" + key, value)
+            }
+            func take() throws {
+                try put(holderKey, "a/5")
+                try put("a/5", "")
+            }
+            gateway.service.status.level = .newest
+            try put("a", "data")
+            try take()
+            // Writes are applied, but the gateway does not learn of it.
+            gateway.service.hold()
+            let client = try gateway.client()
+            #expect(client.request("POST", "/v3/lock/unlock", #"{"key":"\#(base64("a/5"))"}"#) == nil)
+            if isTakenAgain { try take() }
+            gateway.service.release()
+            #expect(client.response()?.status == 200)
+            let keys = gateway.service.contents.keys.map { String(decoding: $0, as: UTF8.self) }.sorted()
+            #expect(keys == (isTakenAgain ? [holderKey, "a", "a/5"] : ["a"]))
         }
     }
 }

@@ -139,6 +139,43 @@ struct EngineHistoryTests {
         try log.expectEveryState(in: engine)
     }
 
+    @Test func tableFromAClockThatWasAheadExpiresWithTheLaterOnes() throws {
+        var log = try HistoryLog(seed: 5)
+        let engine = try open(.tinyWithHistory(maxTables: 32))
+        for day: UInt64 in [365, 0] {
+            engine.setWallTime(UnixTime(seconds: day * 86_400))
+            try log.write(30, to: engine)
+        }
+        var limits = HistoryLimits()
+        limits.now = UnixTime(seconds: 2 * 86_400)
+        engine.limitHistory(limits)
+        try engine.runJobs()
+        #expect(engine.statistics.historyTables == 0)
+    }
+
+    /// The ticks are a week behind. Without a wall time, tables are stamped as 0.6.0 stamped them.
+    @Test(arguments: [false, true]) func restartKeepsHistoryUntilItIsReallyTooOld(hasWallTime: Bool) throws {
+        let written = UnixTime(seconds: 7 * 86_400)
+        var log = try HistoryLog(seed: 5)
+        do {
+            let engine = try open(.tinyWithHistory(maxTables: 32))
+            if hasWallTime {
+                engine.setWallTime(written)
+            } else {
+                try log.append(HistoryCommand.runLabel(written, limit: 10, .newLeader).encoded(), kind: .history)
+            }
+            try log.write(30, to: engine)
+        }
+        let engine = try open(.tinyWithHistory(maxTables: 32))
+        for excess in [0, 1] {
+            var limits = HistoryLimits()
+            limits.now = written.adding(HistoryOptions().maxAge + .seconds(excess))
+            engine.limitHistory(limits)
+            try engine.runJobs()
+            #expect((oldest(engine) > 0) == (excess > 0))
+        }
+    }
+
     @Test func forgottenValueIsNotServedAndLeavesTheTables() throws {
         var log = try HistoryLog(seed: 6)
         let engine = try open()

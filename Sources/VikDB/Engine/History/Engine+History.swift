@@ -72,7 +72,9 @@ extension Engine {
         var limits = published.history.limits
         limits.floor = max(limits.floor, cutoffs.forgotten, published.history.intactSince)
         limits.forgotten = cutoffs.forgotten
-        return HistoryPolicy(options: options, limits: limits)
+        return HistoryPolicy(
+            options: options, limits: limits, wallTime: published.history.wallTime,
+            labelledTimes: published.history.labelledTimes)
     }
 
     /// Nil if history is within its limits, or nothing can be done about it now.
@@ -116,7 +118,17 @@ extension Engine {
         let lastLabel = try timeline.lastLabel()?.index ?? 0
         let configuration = try view.get(.system, ClusterRecord.configuration.key)
         cutoffs.replace(with: try view.historyCutoffs())
-        published.withLock { $0.history.lastLabel = lastLabel }
+        var labelledTimes: [LogIndex: UnixTime] = [:]
+        for table in view.state.version.metadata.history {
+            var label = try timeline.label(of: table.until)
+            // If its label was pruned, the entry is at least as old as the oldest one.
+            if label == nil { label = try timeline.firstLabel(after: table.until) }
+            labelledTimes[table.until] = label?.time
+        }
+        published.withLock { published in
+            published.history.lastLabel = lastLabel
+            published.history.labelledTimes = labelledTimes
+        }
         if let configuration { noteConfiguration(ByteBuffer(bytes: configuration.bytes)) }
     }
 

@@ -81,7 +81,7 @@ struct HistoryKeeper {
             if let table = output.table {
                 edit.addedHistory.append(
                     HistoryTable(
-                        table: table, first: output.first, until: until, time: policy.limits.now,
+                        table: table, first: output.first, until: until, time: policy.timestamp,
                         samples: output.samples))
             } else {
                 // These versions were lost, and with them every state that needs one.

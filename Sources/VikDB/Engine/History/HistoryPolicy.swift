@@ -6,7 +6,7 @@ package struct HistoryLimits: Equatable, Sendable {
     package var floor: LogIndex = 0
     /// Earlier states were forgotten on request, so their values should leave the disk soon.
     var forgotten: LogIndex = 0
-    /// The wall clock as it would be if nobody had set it since the start.
+    /// The time of the start plus the ticks since. It falls behind the wall clock, so nothing is dropped early.
     package var now = UnixTime(seconds: 0)
     /// The disk space that history may take.
     package var spareBytes = UInt64.max
@@ -33,6 +33,13 @@ struct HistoryPolicy: Equatable, Sendable {
 
     let options: HistoryOptions
     var limits: HistoryLimits
+    /// See ``HistoryState/wallTime`` and ``HistoryState/labelledTimes``.
+    let wallTime: UnixTime?
+    let labelledTimes: [LogIndex: UnixTime]
+
+    /// The time for a new table. It is compared with ``HistoryLimits/now``, which a restart sets to the wall clock, so
+    /// it must not be behind either.
+    var timestamp: UnixTime { min(max(limits.now, wallTime ?? limits.now), .latest) }
 
     /// The size to which history is reduced: three quarters of the limit. The free quarter delays the next pruning.
     /// Users are promised half of the limit, and the margin above that absorbs the errors of sampling.
@@ -49,9 +56,9 @@ struct HistoryPolicy: Equatable, Sendable {
         var bytes = tables.map(\.table).fileBytes
         let cutoff = max(oldest, sizeCutoff(tables, above: droppingBytes) ?? 0)
         let canPrune = tables.contains { $0.first < cutoff }
-        for history in tables {
+        for (position, history) in tables.enumerated() {
             let isUnneeded = history.until <= oldest
-            let isTooOld = history.time.adding(options.maxAge) < limits.now
+            let isTooOld = isTooOld(firstOf: tables[position...])
             let lacksSpace = bytes > limits.spareBytes
             let isExcess: Bool
             if history.until <= cutoff {
@@ -65,6 +72,15 @@ struct HistoryPolicy: Equatable, Sendable {
             bytes -= history.table.fileBytes
         }
         return oldest
+    }
+
+    /// A time in the future may come from a wrong clock. Such a table is at least as old as those after it.
+    private func isTooOld(firstOf tables: ArraySlice<HistoryTable>) -> Bool {
+        for table in tables {
+            let time = max(table.time, labelledTimes[table.until] ?? table.time)
+            if time <= limits.now { return time.adding(options.maxAge) < limits.now }
+        }
+        return false
     }
 
     /// The oldest state to keep if the tables exceed `maxBytes`; nil if they do not.

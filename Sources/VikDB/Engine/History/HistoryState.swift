@@ -33,6 +33,9 @@ struct HistoryState {
     var clockSteps: [ClockStep] = []
     /// This node's wall clock, up to a second ago; nil if it has none.
     var wallTime: UnixTime?
+    /// For the ``HistoryTable/until`` of each table from before the last start, the time of that entry by the labels.
+    /// Builds up to 0.6.0 stamped tables with a time that could be days behind.
+    var labelledTimes: [LogIndex: UnixTime] = [:]
     /// The last entry that forgot history since the engine was opened.
     var forgottenAt: LogIndex = 0
     var limits = HistoryLimits()

@@ -48,8 +48,8 @@ struct ArchiveMonitor {
     private var record: ArchiveRecord?
     /// No entry after the archived one, up to this one, needs a backup.
     private var searched: LogIndex = 0
-    /// When the oldest write that is not archived was found, and how old it was then.
-    private var oldestWrite: (foundAt: NodeInstant, age: Duration)?
+    /// When the oldest write that is not archived was found, how old it was then, and its time label.
+    private var oldestWrite: (foundAt: NodeInstant, age: Duration, time: UnixTime?)?
     private var isScanning: Bool = false
     /// For each recent round, the lowest index after which an archiver has read the log here.
     private var requests: [(after: LogIndex, at: NodeInstant)] = []
@@ -74,7 +74,7 @@ struct ArchiveMonitor {
         guard scan.archived == record?.index else { return }
         searched = scan.through
         guard scan.hasWrite else { return }
-        oldestWrite = (now, Self.duration(from: scan.time, to: wallTime))
+        oldestWrite = (now, Self.duration(from: scan.time, to: wallTime), scan.time)
     }
 
     func status(at now: NodeInstant, wallTime: UnixTime?) -> ArchiveStatus? {
@@ -82,7 +82,9 @@ struct ArchiveMonitor {
         var lag: Duration = .zero
         if let oldestWrite {
             let sinceFound = now - oldestWrite.foundAt
-            lag = oldestWrite.age + .seconds(sinceFound.seconds)
+            // Ticks omit a suspension, and the wall clock may be set back. Neither may hide a stopped archiver.
+            let byTicks = oldestWrite.age + .seconds(sinceFound.seconds)
+            lag = max(byTicks, Self.duration(from: oldestWrite.time, to: wallTime))
         }
         let backup = record.backup.map { backup in
             ArchiveStatus.FullBackup(

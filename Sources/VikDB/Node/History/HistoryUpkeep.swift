@@ -29,7 +29,7 @@ struct HistoryUpkeep {
         startedAt = wallClock?() ?? UnixTime(seconds: 0)
     }
 
-    /// The wall clock as it would be if nobody had set it since the start. A jump must not empty the history.
+    /// See ``HistoryLimits/now``. A jump of the wall clock must not empty the history.
     func steadyTime(at now: NodeInstant) -> UnixTime {
         let uptime = now - NodeInstant.start
         return min(startedAt.adding(.seconds(uptime.seconds)), .latest)

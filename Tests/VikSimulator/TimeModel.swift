@@ -10,6 +10,7 @@ struct TimeModel {
         var index: LogIndex
         var time: UnixTime
         var beginsRun = false
+        var isStep = false
     }
 
     var labelCount: Int { commands.count }
@@ -28,7 +29,10 @@ struct TimeModel {
                 let last = labels.last?.time ?? time
                 let step = Int(time.seconds) - Int(last.seconds)
                 let beginsRun = step < -2 || cause == .clockStep || cause == .newLeader && step > 2
-                labels.append(Label(index: index, time: beginsRun ? time : max(time, last), beginsRun: beginsRun))
+                labels.append(
+                    Label(
+                        index: index, time: beginsRun ? time : max(time, last), beginsRun: beginsRun,
+                        isStep: cause == .clockStep))
             case .forget, .compact: break
             }
         }
@@ -42,6 +46,11 @@ struct TimeModel {
         let withinRuns = crossings.filter { !$0.beginsRun }
         guard withinRuns.isEmpty else { return withinRuns.map(\.index) == [index + 1] }
         if index == 0 { return labels.allSatisfy { time <= $0.time } }
+        if let step = labels.firstIndex(where: { $0.isStep && $0.index == index + 1 }), step >= 2, index < applied {
+            // The last write before a step must be earlier than the time, even if the clock was behind all along.
+            let error = Int(labels[step].time.seconds) - Int(labels[step - 1].time.seconds)
+            if Int(labels[step - 2].time.seconds) + error >= Int(time.seconds) { return false }
+        }
         return crossings.contains { $0.index == index + 1 } || index == applied && labels.last?.time ?? time < time
     }
 

@@ -173,7 +173,7 @@ private struct LoopParts: Sendable {
         let shell = NodeShell(
             identity: identity, options: settings.node, recovered: recovered, executor: executor, inbox: inbox,
             peers: sender, board: board, logger: logger, seed: seed, clock: settings.expiryClock,
-            wallClock: settings.wallClock, steadyClock: { MonotonicClock.nowIncludingSuspension })
+            wallClock: settings.wallClock, steadyClock: settings.steadyClock)
         var options = TransportOptions(seed: seed)
         options.startupGrace = .seconds(5)
         options.credentials = settings.replication?.credentials

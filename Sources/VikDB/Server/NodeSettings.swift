@@ -29,6 +29,8 @@ package struct NodeSettings: Sendable {
     package var node = NodeOptions()
     /// The clock by which keys and leases expire. Tests replace it.
     package var expiryClock: @Sendable () -> MonotonicInstant = { MonotonicClock.now }
+    /// Shows whether ``wallClock`` was set.
+    package var steadyClock: @Sendable () -> MonotonicInstant = { MonotonicClock.nowIncludingSuspension }
     /// The time of day that history shows; nil to log no times.
     package var wallClock: (@Sendable () -> UnixTime)? = { WallClock.now }
     /// Tests stretch it, to tell what happens at once from what waits for a tick.

@@ -32,7 +32,7 @@ struct TimeLabelTests {
         let query = HistoryQuery(.get(key: [1]), at: .time(UnixTime(seconds: second)))
         switch try engine.execute(query, in: engine.view(), isStale: isStale) {
         case .found(_, let index): return [index]
-        case .ambiguous(_, let candidates): return candidates
+        case .ambiguous(_, let candidates): return candidates.map(\.index)
         default: return []
         }
     }
@@ -69,6 +69,20 @@ struct TimeLabelTests {
         let behind = try write(at: 1_400, .newLeader)
         try write(at: 5_000, .clockStep)
         #expect(try states(at: 3_000) == [first, behind])
+    }
+
+    @Test(arguments: [false, true])
+    mutating func forwardStepMakesOnlyTheWritesJustBeforeItDoubtful(hasNewLeader: Bool) throws {
+        try write(at: 100, .newLeader)
+        try write(at: 200, hasNewLeader ? .newLeader : .sameClock)
+        let good = try write(at: 10_000)
+        try write(at: 19_900)
+        let closing = HistoryCommand.runLabel(UnixTime(seconds: 20_000), limit: 1_000, .sameClock)
+        try log.append(closing.encoded(), kind: .history)
+        let beforeStep = log.last
+        try write(at: 23_600, .clockStep)
+        #expect(try states(at: 23_501) == [beforeStep])
+        #expect(try states(at: 23_500) == [good, beforeStep])
     }
 
     @Test mutating func leadersThatDifferByTwoSecondsCountAsOneClock() throws {

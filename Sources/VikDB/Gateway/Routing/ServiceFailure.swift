@@ -167,14 +167,14 @@ extension HTTPFailure {
         return failure
     }
 
-    private static func ambiguousTime(_ extent: HistoryExtent, _ candidates: [LogIndex]) -> HTTPFailure {
-        let versions = candidates.map { "\($0)" }.joined(separator: " or ")
+    private static func ambiguousTime(_ extent: HistoryExtent, _ candidates: [CandidateState]) -> HTTPFailure {
+        let states = candidates.listed(after: "version", timeText: WallClock.text)
         var failure = HTTPFailure(
             .gone,
-            "the state at that time is uncertain, because a leader's clock was wrong; use a version, such as \(versions)"
-        )
+            "the state at that time is uncertain, because a leader's clock was wrong: it may be "
+                + "\(states), or lie between them; look at the history, and use a version")
         failure.history = extent
-        failure.candidates = candidates
+        failure.candidates = candidates.map(\.index)
         return failure
     }
 

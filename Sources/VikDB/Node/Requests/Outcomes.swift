@@ -60,7 +60,7 @@ package enum Rejection: Equatable, Sendable {
     /// The state that was asked for is older than the node's history.
     indirect case beforeHistory(HistoryExtent)
     /// The time that was asked for may stand for any of these states.
-    indirect case ambiguousTime(HistoryExtent, candidates: [LogIndex])
+    indirect case ambiguousTime(HistoryExtent, candidates: [CandidateState])
     /// The index that was asked for is later than the cluster's newest.
     indirect case futureIndex(LogIndex, newest: LogIndex)
     /// The node has reached its limit of pinned views, or has no room for another one now.

@@ -6,6 +6,8 @@ private struct Run {
     let kind: RunStart.Kind
     let firstTime: UnixTime
     var lastTime: UnixTime
+
+    func covers(_ time: UnixTime) -> Bool { firstTime < time && time <= lastTime }
 }
 
 /// The state that a time stands for.
@@ -45,7 +47,7 @@ extension HistoryTimeline {
             return (absorbed, nil)
         }
         // If the clock of a new leader is set forward, it was probably behind from the start. Its writes then belong
-        // after the gap that the step leaves, although their labels are before it.
+        // after the gap that the step leaves, so ``limitRuns()`` must keep that gap.
         let followsNewLeader = runStarts.count > 1 && runStarts.last?.kind == .newLeader
         let stepKind: RunStart.Kind = followsNewLeader ? .unknownGap : .clockStep
         beginRun(cause == .newLeader ? .newLeader : stepKind, with: label)
@@ -78,14 +80,12 @@ extension HistoryTimeline {
         if let now { runs[runs.count - 1].lastTime = max(last.lastTime, now.adding(Self.tolerance)) }
 
         var covering: [UInt64] = []
-        for run in runs where run.firstTime < time && time <= run.lastTime {
+        for run in runs where run.covers(time) {
             covering.append(try firstNumber(in: run.numbers) { $0.time >= time })
         }
         guard covering.isEmpty else { return try resolution(beforeLabels: covering) }
 
-        // The time is in a gap. Ties are broken towards the neighbours in the log.
-        let earlier = runs.reversed().filter { $0.lastTime < time }.max { $0.lastTime < $1.lastTime }
-        let later = runs.filter { $0.firstTime >= time }.min { $0.firstTime < $1.firstTime }
+        let (earlier, later) = Self.runsAroundGap(at: time, in: runs)
         let afterEarlier = earlier?.numbers.upperBound ?? first.numbers.lowerBound
         let beforeLater = later?.numbers.lowerBound ?? last.numbers.upperBound
         guard afterEarlier == beforeLater else {
@@ -93,11 +93,45 @@ extension HistoryTimeline {
             return try resolution(beforeLabels: [afterEarlier, beforeLater].sorted())
         }
         guard let earlier else { return .beforeFirstLabel }
-        if later?.kind == .unknownGap {
-            // The clock of the earlier run was probably behind, so that whole run may be later than the time.
-            return try resolution(beforeLabels: [earlier.numbers.lowerBound, beforeLater])
+        guard let later, let shown = Self.timeOnSlowClock(time, between: earlier, and: later) else {
+            return try resolution(beforeLabels: [beforeLater])
         }
-        return try resolution(beforeLabels: [beforeLater])
+        // Nothing says since when the clock was behind, so the writes from `shown` on may be later than the time.
+        let doubtful = try firstNumber(in: earlier.numbers) { $0.time >= shown }
+        // A leader logs the old time once more directly before the step. No write has that label.
+        let isDirectlyBeforeStep = try label(doubtful).index + 1 == label(beforeLater).index
+        let isCertain = isDirectlyBeforeStep && doubtful == beforeLater - 1 && shown > earlier.firstTime
+        return try resolution(beforeLabels: isCertain ? [beforeLater] : [doubtful, beforeLater])
+    }
+
+    /// The times whose labels decide what ``resolve(_:now:)`` returns. Of any others, only their side matters.
+    mutating func decisiveTimes(for time: UnixTime) throws(StorageError) -> ClosedRange<UnixTime> {
+        let runs = try runs()
+        guard !runs.contains(where: { $0.covers(time) }) else { return time...time }
+        let (earlier, later) = Self.runsAroundGap(at: time, in: runs)
+        guard let earlier, let later else { return (earlier?.lastTime ?? time)...(later?.firstTime ?? time) }
+        return (Self.timeOnSlowClock(time, between: earlier, and: later) ?? earlier.lastTime)...later.firstTime
+    }
+
+    /// The runs that come closest to a time which none covers. Ties are broken towards the neighbours in the log.
+    private static func runsAroundGap(at time: UnixTime, in runs: [Run]) -> (earlier: Run?, later: Run?) {
+        let earlier = runs.reversed().filter { $0.lastTime < time }.max { $0.lastTime < $1.lastTime }
+        let later = runs.filter { $0.firstTime >= time }.min { $0.firstTime < $1.firstTime }
+        return (earlier, later)
+    }
+
+    /// What the earlier run's clock showed at `time`, if it was already behind by the whole step to the later run. Nil
+    /// if the gap is no step, but only a change of leaders.
+    private static func timeOnSlowClock(_ time: UnixTime, between earlier: Run, and later: Run) -> UnixTime? {
+        guard later.kind != .newLeader else { return nil }
+        let step = later.firstTime.seconds - earlier.lastTime.seconds
+        return UnixTime(seconds: time.seconds - min(step, time.seconds))
+    }
+
+    mutating func candidates(_ states: [LogIndex]) throws(StorageError) -> [CandidateState] {
+        var candidates: [CandidateState] = []
+        for index in states { candidates.append(CandidateState(index: index, time: try label(of: index)?.time)) }
+        return candidates
     }
 
     /// The states directly before some labels.

@@ -6,7 +6,7 @@ package enum HistoryResult: Error, Equatable, Sendable {
     case found(QueryResult, index: LogIndex)
     case gone(HistoryExtent)
     /// A time may stand for any of several states, because a clock was wrong.
-    case ambiguous(HistoryExtent, candidates: [LogIndex])
+    case ambiguous(HistoryExtent, candidates: [CandidateState])
     /// This index is later than the view.
     case future(LogIndex)
     /// A time is later than the view's last write, and the view may lack newer ones.
@@ -56,7 +56,7 @@ struct PointResolver {
         case .beforeFirstLabel where try beginsAtFounding(&timeline): return .success(0)
         case .beforeFirstLabel: return .failure(.gone(try extent()))
         case .ambiguous(let states):
-            let candidates = states.filter { $0 >= oldest }
+            let candidates = try timeline.candidates(states.filter { $0 >= oldest })
             return .failure(candidates.isEmpty ? .gone(try extent()) : .ambiguous(try extent(), candidates: candidates))
         }
         // A state from before a restore is gone too, since a backup includes no history.

@@ -52,7 +52,13 @@ import VikWire
     @Test func readAtATimeExcludesWritesInThatSecond() throws {
         let seconds = Shared<UInt64>(1_800_000_000)
         try withNode {
-            $0.wallClock = { UnixTime(seconds: seconds.value) }
+            // The node reads one clock after the other. They must agree, or time would seem set rather than passed.
+            let reading = Shared(seconds.value)
+            $0.wallClock = {
+                reading.change { $0 = seconds.value }
+                return UnixTime(seconds: reading.value)
+            }
+            $0.steadyClock = { MonotonicInstant(nanoseconds: reading.value * 1_000_000_000) }
         } _: { node in
             for value in ["first", "second"] {
                 try node.put("k", value)

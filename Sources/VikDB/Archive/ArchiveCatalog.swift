@@ -110,6 +110,6 @@ package struct ArchiveCatalog: Sendable {
         }
         return .unreachable(
             "\(point) cannot be restored, because no intact full backup is that old; the oldest state is "
-                + "-at \(first.first), or \(WallClock.text(of: first.firstTime))")
+                + "-at \(first.first), backed up \(WallClock.text(of: first.earliestBackupTime))")
     }
 }

@@ -2,15 +2,18 @@ import VikWire
 
 /// Finds the state that a time stands for in an archive, by the same rule as a node. Calls block.
 ///
-/// It reads only the files in which the labels pass that time. Of any other file it is enough to know how close its
-/// labels come, and its name says that.
+/// It reads only the files whose labels decide the result, and their neighbours. Of any other file it is enough to know
+/// how close its labels come, and its name says that. Which times decide is known only from the files that were read,
+/// so the search repeats with a wider window until it includes them.
 struct ArchiveTimeline {
-    /// Where the labels of a file lie, relative to the time that is searched for.
+    /// Where the labels of a file lie, relative to the ``window``.
     private enum Side {
         case before, after, both
     }
 
     private let time: UnixTime
+    /// The times whose labels are read.
+    private let window: ClosedRange<UnixTime>
     private let catalog: ArchiveCatalog
     private let storage: any ArchiveStorage
     private var timeline: HistoryTimeline
@@ -23,26 +26,42 @@ struct ArchiveTimeline {
     static func index(at time: UnixTime, in catalog: ArchiveCatalog, _ storage: any ArchiveStorage)
         throws(ArchiveError) -> LogIndex
     {
-        var search = ArchiveTimeline(
-            time: time, catalog: catalog, storage: storage, timeline: HistoryTimeline(endingAt: catalog.lastIndex))
-        for period in catalog.periods { try search.add(period) }
-        return try search.resolve()
+        var window = time...time
+        while true {
+            var search = ArchiveTimeline(
+                time: time, window: window, catalog: catalog, storage: storage,
+                timeline: HistoryTimeline(endingAt: catalog.lastIndex))
+            for period in catalog.periods { try search.add(period) }
+            let decisive = (try? search.timeline.decisiveTimes(for: time)) ?? window
+            let wider = min(window.lowerBound, decisive.lowerBound)...max(window.upperBound, decisive.upperBound)
+            if wider == window || search.isInHole { return try search.resolve() }
+            window = wider
+        }
     }
 
     private mutating func resolve() throws(ArchiveError) -> LogIndex {
-        let text = WallClock.text(of: time)
-        let earlier = catalog.periods.last { $0.firstTime <= time }
         // The labels are in memory, so this cannot fail.
         switch try? timeline.resolve(time) {
-        case .state(let index): return try withoutLaterClockEntries(before: index)
-        case .ambiguous(let candidates) where !isInHole:
-            let restorable = candidates.filter { (try? catalog.period(containing: $0)) != nil }
-            guard !restorable.isEmpty else { throw catalog.unreachable(text, after: nil) }
-            let options = restorable.map { "-at \($0)" }.joined(separator: " or ")
-            throw .unreachable("the state at \(text) is uncertain, because a leader's clock was wrong; use \(options)")
+        case .state(let index):
+            // The clock was set back, and may have passed the time again since the last write.
+            if let last = try? timeline.lastLabel(), last.time < time { throw ambiguity([index, catalog.lastIndex]) }
+            return try withoutLaterClockEntries(before: index)
+        case .ambiguous(let states) where !isInHole: throw ambiguity(states)
         // Without a later write, nothing shows that the archiver was still running at that time.
-        case .ambiguous, .afterLastLabel, .beforeFirstLabel, nil: throw catalog.unreachable(text, after: earlier)
+        case .ambiguous, .afterLastLabel, .beforeFirstLabel, nil:
+            throw catalog.unreachable(WallClock.text(of: time), after: catalog.periods.last { $0.firstTime <= time })
         }
+    }
+
+    private mutating func ambiguity(_ states: [LogIndex]) -> ArchiveError {
+        let text = WallClock.text(of: time)
+        let restorable = states.filter { (try? catalog.period(containing: $0)) != nil }
+        guard let candidates = try? timeline.candidates(restorable), !candidates.isEmpty else {
+            return catalog.unreachable(text, after: nil)
+        }
+        return .unreachable(
+            "the state at \(text) is uncertain, because a leader's clock was wrong: it may be "
+                + "\(candidates.listed(after: "-at", timeText: WallClock.text)), or lie between them")
     }
 
     /// Entries that only advance the cluster's clock, or renew leases, get no label. So `index`, the entry before the
@@ -74,7 +93,7 @@ struct ArchiveTimeline {
         }
     }
 
-    /// Adds a period's labels to the timeline. A file is read only if ``time`` may fall in it or next to it.
+    /// Adds a period's labels to the timeline. A file is read only if the ``window`` may fall in it or next to it.
     private mutating func add(_ period: ArchiveCatalog.Period) throws(ArchiveError) {
         // If a clock was ahead, the next label begins a new run.
         let backupTime = period.backups[0].backupTime!
@@ -82,20 +101,21 @@ struct ArchiveTimeline {
         lastTerm = nil
         let files = period.runs.filter { $0.labels != nil }
         let sides = [side(of: backupTime...backupTime)] + files.compactMap(\.labels).map(side)
-        for (position, file) in files.enumerated() {
+        let needsReading: [Bool] = files.indices.map { position in
             // `sides` begins with the backup, so these are the sides of the previous file, this one and the next.
-            let neighbours = sides[position...].prefix(3)
-            if neighbours.allSatisfy({ $0 == .before }) || neighbours.allSatisfy({ $0 == .after }) {
-                addName(of: file)
-            } else {
-                try addLabels(of: file)
-            }
+            let neighbours = Set(sides[position...].prefix(3))
+            return neighbours != [.before] && neighbours != [.after]
+        }
+        storage.prefetch(files.indices.filter { needsReading[$0] }.map { files[$0].path })
+        for (file, isNeeded) in zip(files, needsReading) {
+            if isNeeded { try addLabels(of: file) } else { addName(of: file) }
         }
     }
 
     private func side(of labels: ClosedRange<UnixTime>) -> Side {
-        if labels.upperBound < time { return .before }
-        return labels.lowerBound >= time ? .after : .both
+        // A label that is behind by no more than the tolerance takes the time of the one before it.
+        if labels.upperBound.adding(HistoryTimeline.tolerance) < window.lowerBound { return .before }
+        return labels.lowerBound > window.upperBound.adding(HistoryTimeline.tolerance) ? .after : .both
     }
 
     /// Adds the lowest and the highest label of a file, which its name shows, without reading it.

@@ -53,6 +53,22 @@ class BucketTests(BucketDrill):
             refusals.lift()
             drop.lift()
 
+    def test_an_export_survives_errors_for_a_whole_batch_of_files(self) -> None:
+        archiver = self.follow()
+        # More than rclone's default number of checkers and their queue can take.
+        self.archive_writes(20)
+        self.stop(archiver)
+        arrivals: list[float] = []
+
+        def is_during_outage(request: Request) -> bool:
+            if not request.path.endswith(".entries"):
+                return False
+            arrivals.append(time.monotonic())
+            return arrivals[-1] - arrivals[0] < 6
+
+        self.proxy.inject(Effect.REFUSE, is_during_outage)
+        self.assert_export_has_every_write()
+
     def test_an_emptied_bucket_is_not_reported_as_archived_until_it_is_repaired(self) -> None:
         archiver = self.follow()
         self.archive_writes(2)

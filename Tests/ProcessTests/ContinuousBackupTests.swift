@@ -358,5 +358,19 @@ extension ProcessTests {
             let run = try CommandShell(endpoints: ["127.0.0.1:\(Ports.take())"]).run(command)
             #expect(run.exit == .code(status) && run.errors.contains(message), "\(run.errors)")
         }
+
+        @Test func longWaitForTheArchiveIsExplained() throws {
+            let shell = CommandShell()
+            let export = try shell.start(
+                "export",
+                #"""
+                printf '#!/bin/sh\nexec sleep 600\n' >rclone; chmod +x rclone
+                PATH=$PWD:$PATH exec vikdb export rclone::local:archive
+                """#)
+            try poll(for: "a notice") { export.errors.contains("waiting for the archive to list") ? () : nil }
+            export.signal(SIGTERM)
+            _ = try export.wait()
+            extendLifetime(shell)
+        }
     }
 }

@@ -13,7 +13,7 @@ struct ArchiveLocation {
     }()
     private static let maxListingRetries: Int = 3
 
-    let storage: any ArchiveStorage
+    let storage: MonitoredStorage
     /// Nil for rclone.
     let directory: String?
 
@@ -38,7 +38,8 @@ struct ArchiveLocation {
             guard (try? Launch.locate(Array(RcloneProcess.program.utf8))) != nil else {
                 throw misuse("rclone is not installed, or not on the PATH; on Debian, run apt install rclone")
             }
-            storage = RcloneStorage(remote, silence: silence)
+            let rclone = RcloneStorage(remote, silence: silence)
+            storage = MonitoredStorage(rclone, includesRetries: isReadOnly)
             directory = nil
             return
         }
@@ -48,7 +49,8 @@ struct ArchiveLocation {
         guard Self.isDirectory(text) == true || !Self.namesRemote(text) else {
             throw misuse("expected a directory or rclone:REMOTE:PATH; write ./ before a directory with a colon")
         }
-        storage = DirectoryStorage(text, fileSystem: PosixFileSystem(), isReadOnly: isReadOnly)
+        let files = DirectoryStorage(text, fileSystem: PosixFileSystem(), isReadOnly: isReadOnly)
+        storage = MonitoredStorage(files, includesRetries: isReadOnly)
         directory = text
     }
 
@@ -59,7 +61,7 @@ struct ArchiveLocation {
                 try PosixFileSystem().createDirectory(directory)
                 _ = try storage.clusters()
             }
-            try (storage as? RcloneStorage)?.prepareForWriting()
+            if let rclone = storage.base as? RcloneStorage { try storage.wait(to: "respond", rclone.prepareForWriting) }
         } catch {
             throw CommandFailure("\(error)", status: 2)
         }

@@ -53,7 +53,7 @@ enum ArchiverProgram {
     private static func abandonWork(at location: ArchiveLocation) {
         log.ignoreFailures()
         RcloneProcess.terminateAll()
-        (location.storage as? DirectoryStorage)?.removePartialFiles()
+        (location.storage.base as? DirectoryStorage)?.removePartialFiles()
     }
 
     private static func fail(_ reason: String, at location: ArchiveLocation) {

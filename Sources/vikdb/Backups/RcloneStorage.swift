@@ -14,7 +14,8 @@ final class RcloneStorage: ArchiveStorage {
     /// rclone's exit statuses for a directory and a file that do not exist.
     private static let notFound: [Int32] = [3, 4]
     /// Starting rclone costs more than reading a small file, so they are downloaded or deleted in batches.
-    private static let batchFiles: Int = 64
+    /// A batch takes half as many connections, and an SSH server drops more than ten that arrive together.
+    private var batchFiles: Int { (try? isBucket()) == true ? 64 : 16 }
     /// The directory of the batch that is being downloaded, so that a signal can remove it.
     private static let downloadDirectory: Mutex<String?> = Mutex(nil)
     /// With these pauses, the attempts at one read span about eight seconds.
@@ -132,8 +133,9 @@ final class RcloneStorage: ArchiveStorage {
     }
 
     func remove(_ paths: [String]) throws(ArchiveError) {
-        for start in stride(from: 0, to: paths.count, by: Self.batchFiles) {
-            try run("delete", on: paths[start...].prefix(Self.batchFiles), paths: [remote])
+        let batchFiles = batchFiles
+        for start in stride(from: 0, to: paths.count, by: batchFiles) {
+            try run("delete", on: paths[start...].prefix(batchFiles), paths: [remote])
         }
         guard !paths.isEmpty, try !isBucket() else { return }
         for folder in Self.dailyFolders(of: paths) {
@@ -147,8 +149,12 @@ final class RcloneStorage: ArchiveStorage {
         _ command: String, flags: [String] = [], on files: ArraySlice<String>, paths: [String],
         onLine: (String) -> Void = { _ in }
     ) throws(ArchiveError) {
+        // Before 1.63, each checker ends at its first error, and rclone then waits for ever unless the remaining names
+        // fit in a queue with one place for each checker.
+        let checkers = max(1, (files.count + 1) / 2)
+        let selection = ["--files-from-raw", "-", "--no-traverse", "--checkers", "\(checkers)"]
         let rclone = try RcloneProcess(
-            command, flags: flags + ["--files-from-raw", "-", "--no-traverse"], paths: paths, settings.forSmallJobs)
+            command, flags: flags + selection, paths: paths, settings.forSmallJobs)
         try rclone.write(ByteBuffer(string: files.joined(separator: "\n") + "\n"))
         try rclone.finish(accepting: Self.notFound, onLine: onLine)
     }
@@ -160,8 +166,9 @@ final class RcloneStorage: ArchiveStorage {
     func open(_ path: String) throws(ArchiveError) -> Bytes {
         let copy = upcoming.withLock { upcoming in
             if upcoming.paths.first == path {
-                upcoming.copies = download(upcoming.paths.prefix(Self.batchFiles))
-                upcoming.paths = upcoming.paths.dropFirst(Self.batchFiles)
+                let batchFiles = batchFiles
+                upcoming.copies = download(upcoming.paths.prefix(batchFiles))
+                upcoming.paths = upcoming.paths.dropFirst(batchFiles)
             }
             return upcoming.copies.removeValue(forKey: path)
         }

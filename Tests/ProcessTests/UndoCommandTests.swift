@@ -112,6 +112,39 @@ extension ProcessTests {
             #expect(run.output == "64\nc/a\t3\nc/b\t2\n0\n1\n", "\(run.errors)")
         }
 
+        @Test func exhaustedHistoryIsNotReportedAsNothingToUndo() throws {
+            let run = try run(
+                #"""
+                vikdb undo k | cut -d: -f1
+                { vikdb put k good; vikdb put k bad; vikdb history -forget; } >/dev/null
+                vikdb undo k; echo $?
+                """#)
+            #expect(run.output == "Nothing to undo\n5\n", "\(run.errors)")
+            #expect(run.errors.contains("vikdb export ARCHIVE"))
+        }
+
+        @Test(arguments: [false, true], ["'c/a b'", "-prefix c/"])
+        func permanentKeyThatGotATTLIsRestoredByThePrintedCommand(hasExpired: Bool, keys: String) throws {
+            let run = try run(
+                #"""
+                { vikdb put 'c/a b' good; vikdb put c/other 1; vikdb put 'c/a b' oops -ttl \#(hasExpired ? 1 : 600); } >log
+                while \#(hasExpired) && vikdb get 'c/a b' >log; do sleep 0.1; done
+                vikdb undo \#(keys) >advice; echo $?
+                eval "$(grep '^    ' advice) \#(hasExpired ? "-yes" : "")" >log; vikdb scan
+                """#)
+            #expect(run.output == "5\nc/a b\tgood\nc/other\t1\n", "\(run.errors)")
+        }
+
+        @Test(.tags(.realTime)) func planForTheEndOfAnImportNamesTheCommandForAllOfIt() throws {
+            let run = try run(
+                #"""
+                vikdb put kept 1 >log; sleep 3; fill a 1039 | vikdb import - -max-batch-pairs 1 >log
+                vikdb undo -prefix '' -dry-run >plan
+                eval "$(printed 'take back these 40' plan) -yes" >log; vikdb scan
+                """#)
+            #expect(run.output == "kept\t1\n", "\(run.errors)")
+        }
+
         @Test func timeBeforeANewClusterIsEmptyButCannotBeUndoneTo() throws {
             let run = try run(
                 #"""

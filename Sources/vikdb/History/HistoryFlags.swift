@@ -45,9 +45,11 @@ struct HistoryFlags: ParsableArguments {
 
     /// The arguments that select the same keys, safe to paste into a shell.
     func shellArguments() throws(CommandFailure) -> String {
-        let bytes = try bytes()
+        Self.shellArguments(for: try bytes(), after: prefix == nil ? "" : "-prefix ")
+    }
+
+    static func shellArguments(for bytes: Data, after flag: String = "") -> String {
         let text = KeyEncoding.text.text(of: bytes)
-        let flag = prefix == nil ? "" : "-prefix "
         let needsEscapes = Data(text.utf8) != bytes
         let looksLikeFlag = text.hasPrefix("-")
         if needsEscapes || looksLikeFlag {

@@ -29,6 +29,10 @@ struct LatestChanges {
     /// Changes that are at most this far apart probably come from one command.
     static let burstSeconds: Double = 1
 
+    /// Times are whole seconds, so a loop that takes just over a second for each change shows gaps of two.
+    private static let maxSecondsWithinSeries: Double = 2
+    /// A steady writer's series has no beginning.
+    private static let maxSeriesLength: Int = 10_000
     /// The number of versions that are read first. Even with the largest entries, they fit in ``maxReadBytes``.
     private static let firstStretch: UInt64 = 16
     /// Each stretch is this many times as long as the one before.
@@ -49,6 +53,8 @@ struct LatestChanges {
     private var oldest: UInt64
     /// The versions after this one have been read.
     private(set) var searchedAfter: UInt64
+    /// The newest version that has written any of the keys, even if an undo skips it; 0 if none was read.
+    private(set) var newestVersion: UInt64 = 0
     private var stretch: UInt64 = firstStretch
     private var readBytes: Int = 0
     /// The versions that have been read but not yet returned, oldest first.
@@ -120,6 +126,38 @@ struct LatestChanges {
         return (firstPart, keyCount)
     }
 
+    /// Follows changes back until there is a pause, since an import or a shell's loop takes many versions. The search
+    /// itself does not advance.
+    ///
+    /// - Returns: the first version, the number of changes including `change`, and whether the series began there.
+    func series(endingWith change: Change) async -> (first: UInt64, count: Int, isWhole: Bool) {
+        var search = self
+        var laterTime = change.firstWrite.time ?? .distantFuture
+        var first = change.version
+        var count = 1
+        while count < Self.maxSeriesLength {
+            guard let (version, candidate) = await search.nextCandidate() else {
+                return (first, count, isWhole: await search.hasReadPause(before: laterTime))
+            }
+            guard let time = candidate.time, laterTime.timeIntervalSince(time) <= Self.maxSecondsWithinSeries else {
+                return (first, count, isWhole: true)
+            }
+            laterTime = time
+            first = version
+            count += 1
+        }
+        return (first, count, isWhole: false)
+    }
+
+    /// Whether the versions that were read include the seconds before `time`.
+    private func hasReadPause(before time: Date) async -> Bool {
+        if searchedAfter == 0 { return true }
+        let start = VikClient.Point.time(time.addingTimeInterval(-Self.maxSecondsWithinSeries))
+        var pages = try? selection.revisions(db, since: start).keysOnly().pageSize(1).makeAsyncIterator()
+        guard let since = try? await pages?.nextPage()?.since else { return false }
+        return since >= searchedAfter
+    }
+
     /// The next older candidate; nil if there is none, or reading fails.
     private mutating func nextCandidate() async -> (version: UInt64, candidate: Candidate)? {
         while candidates.isEmpty {
@@ -176,6 +214,7 @@ struct LatestChanges {
             if hasGivenUp { return }
         }
         if let later { note(later, replacing: nil) }
+        newestVersion = max(newestVersion, found.keys.max() ?? 0)
         candidates = found.filter(\.value.mayBeUndoable).map { (version: $0.key, candidate: $0.value) }
         candidates.sort { $0.version < $1.version }
         searchedAfter = since

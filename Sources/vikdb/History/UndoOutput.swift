@@ -18,6 +18,9 @@ final class UndoOutput {
         let record: String?
     }
 
+    /// How many keys that were passed over are listed.
+    static let maxPassedOver: Int = 10
+
     private let selection: HistoryFlags
     /// The flags with which another command reaches the same cluster.
     private let connection: String
@@ -125,6 +128,32 @@ final class UndoOutput {
             if count > examples.count {
                 lines.append("    and \(count - examples.count) more; -dry-run lists them all")
             }
+        }
+        try say(lines)
+    }
+
+    /// Prints changes that an undo leaves alone, each with the command that returns its key to `version`.
+    func list(passedOver differences: [VikClient.Difference], since version: UInt64) throws(CommandFailure) {
+        guard !differences.isEmpty else { return }
+        var lines = [
+            "These keys were changed with a lease or a time to live. Each command gives one its earlier value:"
+        ]
+        for difference in differences.prefix(Self.maxPassedOver) {
+            let after = difference.after
+            let key = HistoryFlags.shellArguments(for: after.key.data)
+            let fate = after.value == nil ? "is gone" : after.expires ? "will expire" : "has another value"
+            lines.append("  \(selection.text(of: after.key)) \(fate) (\(after.origin))")
+            if after.expires {
+                // Through a file, because with a pipe a failed get would store an empty value.
+                let get = "vikdb get \(key) -at \(version) -output raw\(connection)"
+                let put = "vikdb put \(key) -if-version \(after.version)\(connection)"
+                lines.append(#"    f=$(mktemp) && \#(get) >"$f" && \#(put) -file "$f" && rm "$f""#)
+            } else {
+                lines.append("    vikdb undo \(key) -since \(version)\(connection)")
+            }
+        }
+        if differences.count > Self.maxPassedOver {
+            lines.append("  and more. Once they have expired, this restores all: " + (try command(since: version)))
         }
         try say(lines)
     }

@@ -6,6 +6,9 @@ struct UndoPlanner {
     /// How many changes are suggested as other points to return to.
     private static let listedChanges: Int = 5
 
+    private static let whyPassedOver: String =
+        "were passed over, because they involve a lease or a time to live, or changed no value"
+
     let selection: HistoryFlags
     let db: VikClient
     let output: UndoOutput
@@ -15,6 +18,16 @@ struct UndoPlanner {
 
     /// Plans to give the selected keys the values that they had at `since`.
     func plan(since: VikClient.Point) async throws -> UndoPlan {
+        do {
+            return try await readPlan(since: since)
+        } catch let error as VikError where error.code == .gone {
+            // The point is too old or uncertain, so another must be chosen.
+            try await listLatestChanges()
+            throw error
+        }
+    }
+
+    private func readPlan(since: VikClient.Point) async throws -> UndoPlan {
         var plan = try UndoPlan(keepsSteps: !isDryRun)
         let scan = try selection.differences(db, since: since)
         // A dry run writes nothing, so it needs no values.
@@ -36,6 +49,7 @@ struct UndoPlanner {
         } else {
             try output.show(plan, under: ["Plan to return to version \(plan.since):"])
         }
+        try output.list(passedOver: plan.endangered, since: plan.since)
         if plan.writeCount == 0 { try await listLatestChanges() }
         return plan
     }
@@ -53,6 +67,9 @@ struct UndoPlanner {
             let action = UndoAction(difference)
             let origin = Terminal.dim("(\(difference.after.origin))")
             try plan.add(UndoStep(difference), action, example: "\(selection.text(of: difference.key))  \(origin)")
+            if difference.endangersPermanentKey, plan.endangered.count <= UndoOutput.maxPassedOver {
+                plan.endangered.append(difference)
+            }
             if isDryRun || action == .skip { listed.append((difference.key, action.rawValue)) }
         }
         try output.report(listed, asText: isDryRun)
@@ -69,6 +86,7 @@ struct UndoPlanner {
         var search = try await LatestChanges(selection, db)
         plan.index = search.index
         while let change = try await search.next() {
+            try await requireNoLoss(since: change.version, search)
             let differences = try await currentDifferences(of: change, at: search.index)
             guard differences.contains(where: { UndoAction($0) != .skip }) else { continue }
             plan.since = change.version - 1
@@ -76,17 +94,42 @@ struct UndoPlanner {
             try await show(plan, for: change, &search, records)
             return plan
         }
+        try await requireNoLoss(since: search.searchedAfter, search)
         guard !search.hasGivenUp else {
             throw CommandFailure(
                 "none of the changes since version \(search.searchedAfter) can be taken back, and there are too many "
                     + "to search further; name a point with -since", status: ClusterStatus.rejected)
         }
+        if search.newestVersion > 0 {
+            try output.say(["The changes up to version \(search.newestVersion) \(Self.whyPassedOver)."])
+        }
+        guard search.searchedAfter == 0 else {
+            throw CommandFailure(
+                "the latest change is unknown: this node's history begins at version \(search.searchedAfter), and has "
+                    + "none to take back. Another node's may reach further; name it in -endpoints. An archive has "
+                    + "earlier values: vikdb export ARCHIVE -at TIME -prefix PREFIX", status: ClusterStatus.rejected)
+        }
         plan.since = search.index
-        try output.say([
-            "Nothing to undo: no change since version \(search.searchedAfter) can be taken back. "
-                + "vikdb history lists the changes."
-        ])
+        try output.say(["Nothing to undo: history is complete, and has no change to take back."])
         return plan
+    }
+
+    /// Fails if the changes after `version`, which the search has passed over, have altered permanent data, as a put
+    /// with a time to live does. That may be the mistake, so no older change is offered in its place.
+    private func requireNoLoss(since version: UInt64, _ search: LatestChanges) async throws {
+        guard search.newestVersion > version else { return }
+        var losses: [VikClient.Difference] = []
+        for try await difference in try selection.differences(db, since: .version(version)).until(
+            .version(search.index))
+        {
+            if difference.endangersPermanentKey || UndoAction(difference) != .skip { losses.append(difference) }
+            if losses.count > UndoOutput.maxPassedOver { break }
+        }
+        guard !losses.isEmpty else { return }
+        try output.list(passedOver: losses, since: version)
+        throw CommandFailure(
+            "nothing was changed: the latest change involves a lease or a time to live, and was passed over; run a "
+                + "command above, or name a point with -since", status: ClusterStatus.rejected)
     }
 
     /// Shows the plan for the latest change. A large delete, import or undo takes several versions, so where the
@@ -107,6 +150,7 @@ struct UndoPlanner {
                 "That change seems to end a delete of \(total). To take back all changes since it began: " + command
         } else {
             let time = latest.time ?? .distantFuture
+            let series = await search.series(endingWith: change)
             let earlier = await search.prefix(Self.listedChanges, readsFurther: false)
             let close = earlier.filter { other in
                 let otherTime = other.firstWrite.time ?? .distantPast
@@ -114,8 +158,19 @@ struct UndoPlanner {
             }
             try output.list(close, under: "These are some of the changes just before the latest one.")
             if await restoresEarlierValue(change) { remark = "That change restored an earlier value, as an undo does." }
+            if series.count > close.count + 1 {
+                let count = series.isWhole ? "\(series.count)" : "at least \(series.count)"
+                let command = try output.command(since: series.first - 1)
+                remark =
+                    "That is the last of \(count) changes without a pause. To take back these \(series.count): "
+                    + command
+            }
+        }
+        if search.newestVersion > change.version {
+            try output.say(["Later changes, up to version \(search.newestVersion), \(Self.whyPassedOver)."])
         }
         try output.show(plan, under: ["Plan to take back the latest change (\(latest.origin)):"])
+        try output.list(passedOver: plan.endangered, since: plan.since)
         if let remark { try output.say([Terminal.bold(remark)]) }
     }
 

@@ -18,8 +18,12 @@ let warnings: [SwiftSetting] = warningsAreErrors ? [.treatAllWarnings(as: .error
 let strict = language + imports + warnings
 
 /// In a release build, the tests' own code gets no optimisation and no debug information, which saves minutes. What
-/// they test is optimised.
-let tests: [SwiftSetting] = strict + [.unsafeFlags(["-Onone", "-gnone"], .when(configuration: .release))]
+/// they test is optimised. SwiftPM appends `-g`, so only a flag for the frontend turns debug information off. A
+/// separate job for the module would expand the macros a second time.
+let quickFlags = ["-Onone", "-Xfrontend", "-gnone", "-index-ignore-system-modules", "-no-emit-module-separately-wmo"]
+let tests: [SwiftSetting] = strict + [.unsafeFlags(quickFlags, .when(configuration: .release))]
+/// The tests' libraries are optimised, and keep enough debug information for a backtrace.
+let testLibraries = strict + [.unsafeFlags(["-Xfrontend", "-gline-tables-only"], .when(configuration: .release))]
 
 func github(_ repository: String, tested version: Version) -> Package.Dependency {
     let url = "https://github.com/\(repository).git"
@@ -86,10 +90,10 @@ let package = Package(
             path: "Sources/vikbench", swiftSettings: strict),
         .target(
             name: "VikTestSupport", dependencies: ["VikDB", "VikWire", nioCore],
-            path: "Tests/VikTestSupport", swiftSettings: strict),
+            path: "Tests/VikTestSupport", swiftSettings: testLibraries),
         .target(
             name: "VikSimulator", dependencies: ["VikDB", "VikWire", "VikTestSupport", nioCore, nioEmbedded, logging],
-            path: "Tests/VikSimulator", swiftSettings: strict),
+            path: "Tests/VikSimulator", swiftSettings: testLibraries),
         // SwiftPM recompiles a target only if a direct dependency changes, but the simulator's layout in memory also
         // depends on VikDB and VikWire.
         .executableTarget(

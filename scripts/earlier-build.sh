@@ -20,7 +20,7 @@ if [ ! -x "$folder/vikdb" ]; then
     mkdir -p "$folder/source"
     git archive "$commit" | tar -x -m -C "$folder/source"
     # The checks need its behaviour, not its speed, and optimising it would take most of the time.
-    sed -i '/^let strict = /s/$/ + [.unsafeFlags(["-Onone", "-gnone"])]/' "$folder/source/Package.swift"
+    sed -i '/^let strict = /s/$/ + [.unsafeFlags(["-Onone", "-Xfrontend", "-gnone"])]/' "$folder/source/Package.swift"
     # A cached build plan could be this checkout's, and the checks would then compare it with itself.
     scripts/swift-build.sh --product vikdb --package-path "$folder/source" --scratch-path .build \
         --disable-build-manifest-caching >&2

@@ -14,10 +14,12 @@ import VikTestSupport
         try ClusterSecret.parse(Array(text.utf8))
     }
 
-    @Test(arguments: [
+    private static let valid: [(String, Int)] = [
         (base64, 1), (base64 + "\n", 1), (base64 + "\r\n", 1), (" \t\(base64)  \n\n", 1), (urlSafe, 1), (hex, 1),
         (hex.uppercased(), 1), (short, 1), (short + "==\n", 1), ("\(base64)\n\n\(short)\n", 2),
-    ])
+    ]
+
+    @Test(arguments: valid)
     func base64AndHexSecretsAreAccepted(text: String, count: Int) throws {
         #expect(try Self.parse(text).count == count)
     }
@@ -44,7 +46,7 @@ import VikTestSupport
         #expect(throws: SecretError.repeated(line: 2)) { try Self.parse("\(Self.base64)\n\(spelling)\n") }
     }
 
-    @Test(arguments: [
+    private static let invalid: [(String, SecretError)] = [
         ("", SecretError.missing),
         ("\r\n \n", .missing),
         ("correct horse battery staple", .unreadable(line: 1)),
@@ -60,7 +62,9 @@ import VikTestSupport
         ("\(base64)\n\n\(base64) \(hex)", .unreadable(line: 3)),
         ("changemechangemechangeme", .guessable(line: 1)),
         ("\(base64)\n0123456789abcdef0123456789abcdef", .guessable(line: 2)),
-    ])
+    ]
+
+    @Test(arguments: invalid)
     func missingMalformedOrGuessableSecretsAreRejected(text: String, error: SecretError) {
         #expect(throws: error) { try Self.parse(text) }
     }

@@ -35,11 +35,13 @@ import VikTestSupport
         try Self.withFile("\n".utf8) { path throws in #expect(try TokenFile.rootToken(at: path) == nil) }
     }
 
-    @Test(arguments: [
+    private static let unsafeRootTokens: [(String, Int)] = [
         ("root.short", 0o600), ("root." + String(repeating: "changeme", count: 4), 0o600),
         (token + "\n" + token, 0o600),
         (String(token.dropFirst(5)), 0o600), (token, 0o644),
-    ])
+    ]
+
+    @Test(arguments: unsafeRootTokens)
     func aWeakOrExposedRootTokenIsRejectedWithoutBeingQuoted(text: String, mode: Int) throws {
         try Self.withFile(text.utf8, mode: mode) { path in
             let error = #expect(throws: PrivateFile.Failure.self) { try TokenFile.rootToken(at: path) }

@@ -11,7 +11,11 @@ enum BodyFields {
 
     static func forEach(in body: [UInt8], _ visit: Visitor) throws(HTTPFailure) {
         // The bytes above ASCII are those of a byte order mark.
-        let text = body.drop { $0 <= UInt8(ascii: " ") || $0 >= 0x80 || isQuote($0) }
+        var text = body.drop { $0 <= UInt8(ascii: " ") || $0 >= 0x80 || isQuote($0) }
+        let isUTF16 = text.dropFirst().first == 0
+        if isUTF16 { text.removeAll { $0 == 0 } }
+        let isEncodedTwice = text.first { !isPunctuation($0) } == UInt8(ascii: "\\")
+        if isEncodedTwice { text.removeAll { $0 == UInt8(ascii: "\\") } }
         if text.first == UInt8(ascii: "{") || text.first == UInt8(ascii: "[") {
             try forEach(inJSON: text, visit)
         } else if text.starts(with: "--".utf8) {
@@ -52,7 +56,11 @@ enum BodyFields {
             let isNull = !isQuote(first) && word.elementsEqual("null".utf8)
             // Every word is visited, so that the visitor can limit the work.
             try visit(isName || isNull ? [] : name, word)
-            if isName { name = word }
+            guard isName else { continue }
+            name = word
+            // An object or an empty list has no value that would be visited under this name.
+            let opening = rest.prefix(while: isPunctuation)
+            if opening.contains(UInt8(ascii: "{")) || opening.contains(UInt8(ascii: "]")) { try visit(name, opening) }
         }
     }
 

@@ -6,25 +6,28 @@ import VikWire
 struct UnusedBody {
     /// The parameters of all routes, and what other stores call them, without capitals, dashes and underscores.
     private static let parameters: Set<String> = [
-        "after", "all", "allowfulldisk", "at", "backup", "backupdue", "backuptime", "by", "cluster", "consistency",
+        "after", "all", "allowfulldisk", "at", "backup", "backupdue", "backuptime", "cluster", "consistency",
         "countonly", "deleted", "dryrun", "encoding", "end", "forward", "from", "increment", "initial", "keepttl",
         "key", "keysonly", "lastused", "lease", "limit", "lost", "minindex", "oldest", "order", "pin", "prefix",
         "progress", "recurse", "recursive", "revision", "separator", "since", "size", "snapshot", "start", "through",
         "to", "ttl", "until", "wait",
     ]
     private static let conditions: Set<String> = [
-        "cas", "if", "ifabsent", "ifexists", "ifnonematch", "ifvalue", "modrevision", "previndex", "prevvalue",
+        "cas", "exists", "if", "ifabsent", "ifexists", "ifnonematch", "ifvalue", "modrevision", "previndex",
+        "prevvalue",
         "target", "version",
     ]
     private static let idempotencyKey: String = "idempotencykey"
     private static let synonyms: [String: String] = [
         "startkey": "start", "endkey": "end", "rangeend": "end", "keys": "key", "prefixes": "prefix",
-        "ifversion": "version", "ifmatch": "version", "etag": "version",
+        "ifversion": "version", "ifmatch": "version", "etag": "version", "expectedversion": "version",
+        "prevversion": "version",
     ]
     /// Their values are text in a query and Base64 in JSON.
     private static let keyNames: Set<String> = ["start", "end", "prefix", "key", "separator"]
     private static let maxNameBytes: Int = 32
-    /// Limits the time that one body takes from its loop.
+    /// These limit the time that one body takes from its loop. The fields after the largest value are still seen.
+    private static let maxCheckedBytes: Int = 2 * WireLimits.maxValueBytes
     private static let maxValues: Int = 10_000
 
     /// What the target and the headers say, in each spelling.
@@ -66,7 +69,8 @@ struct UnusedBody {
     /// - Throws: a 400 if the body says something that the target and the headers do not.
     func check(_ body: ByteBuffer) throws(HTTPFailure) {
         var count = 0
-        try BodyFields.forEach(in: Array(buffer: body)) { written, value throws(HTTPFailure) in
+        let start = Array(body.readableBytesView.prefix(Self.maxCheckedBytes))
+        try BodyFields.forEach(in: start) { written, value throws(HTTPFailure) in
             count += 1
             guard count <= Self.maxValues else { throw .malformed("this request takes no body, expected an empty one") }
             let name = Self.canonical(written)
@@ -86,11 +90,14 @@ struct UnusedBody {
     /// Whether the value means the same as leaving the parameter out.
     private static func isDefault(_ value: [UInt8], of name: String) -> Bool {
         guard parameters.contains(name), name != RequestTarget.forward else { return false }
+        if name == "order" { return value.elementsEqual("asc".utf8) }
         return keyNames.contains(name) ? value.isEmpty : value.elementsEqual("false".utf8)
     }
 
     /// Where a field belongs; nil if it is no bound, condition or option.
     private static func advice(on name: String) -> String? {
+        if name == "key" { return "a key belongs in the URL, and several to read or delete in POST /kv/txn" }
+        if name == "countonly" || name == "dryrun" { return "to count keys, use GET /kv/range?count_only=true" }
         if keyNames.contains(name) {
             return "put it in the URL, as ?\(name)=TEXT or ?\(name)=BASE64&encoding=base64 (curl -G moves a form there)"
         }
@@ -102,7 +109,7 @@ struct UnusedBody {
     }
 
     private static func canonical(_ name: ArraySlice<UInt8>) -> String {
-        guard name.count <= maxNameBytes else { return "" }
+        guard name.count <= maxNameBytes, name.allSatisfy({ $0 < 0x80 }) else { return "" }
         let letters = String(decoding: name, as: UTF8.self).lowercased().filter { !"_- []".contains($0) }
         return synonyms[letters] ?? letters
     }
@@ -121,5 +128,9 @@ struct UnusedBody {
 struct DeferredRejection: RequestHandler {
     let failure: HTTPFailure
 
-    func serve(_ body: ByteBuffer, _ context: RequestContext) throws(HTTPFailure) -> RequestStep { throw failure }
+    func serve(_ body: ByteBuffer, _ context: RequestContext) throws(HTTPFailure) -> RequestStep {
+        if body.readableBytes == 0 || body == ByteBuffer(staticString: "{}") { throw failure }
+        throw .malformed(
+            "this request takes no body, and its URL is incomplete or invalid; move the bounds and parameters there")
+    }
 }

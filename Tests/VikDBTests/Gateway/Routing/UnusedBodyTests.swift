@@ -22,6 +22,11 @@ import VikWire
         ("POST", "/raw/a?increment=1", "ttl=5", "in the URL"),
         ("GET", "/raw/a", "at=3", "in the URL"),
         ("DELETE", "/kv/range", "{}", "no bounds"),
+        ("DELETE", "/kv/range", "tmp/", "move the bounds"),
+        ("DELETE", "/kv/range?all=true", #""{\"prefix\": \"YQ==\"}""#, "?prefix="),
+        ("DELETE", "/kv/range?all=true", #"{"prefix":"YQ=="}"#.map { "\($0)\0" }.joined(), "?prefix="),
+        ("DELETE", "/kv/range?all=true", #"{"keys":[]}"#, "/kv/txn"),
+        ("DELETE", "/raw/a", #"{"if":{"owner":"me"}}"#, "If-Match"),
     ]
 
     @Test(arguments: misplaced.indices) func misplacedFieldIsRejectedAndChangesNothing(position: Int) throws {

@@ -135,12 +135,29 @@ extension ProcessTests {
             #expect(run.output == "5\nc/a b\tgood\nc/other\t1\n", "\(run.errors)")
         }
 
+        @Test(arguments: [
+            "put k old; put k good; vikdb touch k -ttl 1h -any-version",
+            "put k good; put k2 1; put k good -ttl 1h",
+            "put k old; put k good; put k good -ttl 1h",
+            "put k old; put k x -ttl 1h; put k good; put k oops -ttl 1h",
+            "put k x -ttl 1h; put k good; put k oops -ttl 1h",
+        ])
+        func printedCommandRestoresTheNewestPermanentValue(writes: String) throws {
+            let run = try run(
+                #"""
+                put() { vikdb put "$@"; }; { \#(writes); } >log
+                vikdb undo -prefix k >advice; echo $?
+                eval "$(grep '^    ' advice)" >log; vikdb get k; vikdb get k -output json | grep -c expires
+                """#)
+            #expect(run.output == "5\ngood\n0\n", "\(run.errors)")
+        }
+
         @Test(.tags(.realTime)) func planForTheEndOfAnImportNamesTheCommandForAllOfIt() throws {
             let run = try run(
                 #"""
                 vikdb put kept 1 >log; sleep 3; fill a 1039 | vikdb import - -max-batch-pairs 1 >log
                 vikdb undo -prefix '' -dry-run >plan
-                eval "$(printed 'take back these 40' plan) -yes" >log; vikdb scan
+                eval "$(printed 'back all of them' plan) -yes" >log; vikdb scan
                 """#)
             #expect(run.output == "kept\t1\n", "\(run.errors)")
         }

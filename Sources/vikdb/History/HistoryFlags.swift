@@ -59,7 +59,7 @@ struct HistoryFlags: ParsableArguments {
     }
 
     /// The prefix if there is one, and otherwise the key.
-    private func bytes() throws(CommandFailure) -> Data {
+    func bytes() throws(CommandFailure) -> Data {
         if let prefix { try keys.keyEncoding.bytes(of: prefix) } else { try keys.key(key ?? "") }
     }
 }

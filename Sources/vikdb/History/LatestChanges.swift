@@ -31,8 +31,8 @@ struct LatestChanges {
 
     /// Times are whole seconds, so a loop that takes just over a second for each change shows gaps of two.
     private static let maxSecondsWithinSeries: Double = 2
-    /// A steady writer's series has no beginning.
-    private static let maxSeriesLength: Int = 10_000
+    /// A steady writer's series has no beginning, and the plan must not wait for it.
+    private static let maxSeriesBytes: Int = 8 << 20
     /// The number of versions that are read first. Even with the largest entries, they fit in ``maxReadBytes``.
     private static let firstStretch: UInt64 = 16
     /// Each stretch is this many times as long as the one before.
@@ -57,6 +57,7 @@ struct LatestChanges {
     private(set) var newestVersion: UInt64 = 0
     private var stretch: UInt64 = firstStretch
     private var readBytes: Int = 0
+    private var readLimit: Int = maxReadBytes
     /// The versions that have been read but not yet returned, oldest first.
     private var candidates: [(version: UInt64, candidate: Candidate)] = []
 
@@ -79,7 +80,7 @@ struct LatestChanges {
     }
 
     /// Whether the search has stopped before the beginning of history.
-    var hasGivenUp: Bool { readBytes >= Self.maxReadBytes }
+    var hasGivenUp: Bool { readBytes >= readLimit }
 
     /// The newest change that has not been returned yet.
     ///
@@ -135,10 +136,8 @@ struct LatestChanges {
         var laterTime = change.firstWrite.time ?? .distantFuture
         var first = change.version
         var count = 1
-        while count < Self.maxSeriesLength {
-            guard let (version, candidate) = await search.nextCandidate() else {
-                return (first, count, isWhole: await search.hasReadPause(before: laterTime))
-            }
+        search.readLimit = readBytes + Self.maxSeriesBytes
+        while let (version, candidate) = await search.nextCandidate() {
             guard let time = candidate.time, laterTime.timeIntervalSince(time) <= Self.maxSecondsWithinSeries else {
                 return (first, count, isWhole: true)
             }
@@ -146,7 +145,7 @@ struct LatestChanges {
             first = version
             count += 1
         }
-        return (first, count, isWhole: false)
+        return (first, count, isWhole: await search.hasReadPause(before: laterTime))
     }
 
     /// Whether the versions that were read include the seconds before `time`.

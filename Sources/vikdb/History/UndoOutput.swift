@@ -132,30 +132,38 @@ final class UndoOutput {
         try say(lines)
     }
 
-    /// Prints changes that an undo leaves alone, each with the command that returns its key to `version`.
-    func list(passedOver differences: [VikClient.Difference], since version: UInt64) throws(CommandFailure) {
-        guard !differences.isEmpty else { return }
-        var lines = [
-            "These keys were changed with a lease or a time to live. Each command gives one its earlier value:"
-        ]
-        for difference in differences.prefix(Self.maxPassedOver) {
-            let after = difference.after
-            let key = HistoryFlags.shellArguments(for: after.key.data)
-            let fate = after.value == nil ? "is gone" : after.expires ? "will expire" : "has another value"
-            lines.append("  \(selection.text(of: after.key)) \(fate) (\(after.origin))")
-            if after.expires {
-                // Through a file, because with a pipe a failed get would store an empty value.
-                let get = "vikdb get \(key) -at \(version) -output raw\(connection)"
-                let put = "vikdb put \(key) -if-version \(after.version)\(connection)"
-                lines.append(#"    f=$(mktemp) && \#(get) >"$f" && \#(put) -file "$f" && rm "$f""#)
-            } else {
-                lines.append("    vikdb undo \(key) -since \(version)\(connection)")
-            }
+    /// Prints keys that an undo leaves alone, each with the command that restores it.
+    func list(passedOver losses: [LostValue]) throws(CommandFailure) {
+        guard let earliest = losses.map(\.intactAt).min() else { return }
+        var lines = ["These permanent keys got a lease or a time to live. Each command restores one:"]
+        for loss in losses.prefix(Self.maxPassedOver) {
+            let fate = loss.currentVersion == nil ? "is gone" : "will expire"
+            lines.append("  \(selection.text(of: loss.key)) was permanent at version \(loss.intactAt), and \(fate)")
+            lines.append("    " + command(restoring: loss))
         }
-        if differences.count > Self.maxPassedOver {
-            lines.append("  and more. Once they have expired, this restores all: " + (try command(since: version)))
+        if losses.count > Self.maxPassedOver {
+            lines.append(
+                "  and more. Once they are gone, this takes back all since then: " + (try command(since: earliest)))
         }
         try say(lines)
+    }
+
+    private func command(restoring loss: LostValue) -> String {
+        let key = HistoryFlags.shellArguments(for: loss.key.data)
+        guard let version = loss.currentVersion else { return "vikdb undo \(key) -since \(loss.intactAt)" + connection }
+        // Through a file, because with a pipe a failed get would store an empty value.
+        let get = "vikdb get \(key) -at \(loss.intactAt) -output raw" + connection
+        let put = "vikdb put \(key) -if-version \(version)" + connection
+        return #"f=$(mktemp) && \#(get) >"$f" && \#(put) -file "$f" && rm "$f""#
+    }
+
+    /// Says that the changes up to `version` were passed over, and how to see what the last of them has replaced.
+    func notePassedOver(through version: UInt64) throws(CommandFailure) {
+        try say([
+            "Passed over the changes up to version \(version), which involve a lease or a time to live, or changed no "
+                + "value. To see the last: vikdb diff \(try selection.shellArguments()) -since \(version - 1)"
+                + connection
+        ])
     }
 
     /// Prints changes, each with the command that returns to the version before it.

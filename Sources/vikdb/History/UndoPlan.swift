@@ -13,7 +13,7 @@ struct UndoPlan {
     private(set) var counts: [UndoAction: Int] = [:]
     private(set) var examples: [UndoAction: [String]] = [:]
     /// The first few skipped keys that had a permanent value.
-    var endangered: [VikClient.Difference] = []
+    var endangered: [LostValue] = []
     /// The ``UndoStep/line`` of each step; nil if the plan is only shown.
     let file: TemporaryFile?
     private(set) var fileBytes: Int = 0

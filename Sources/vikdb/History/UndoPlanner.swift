@@ -6,9 +6,6 @@ struct UndoPlanner {
     /// How many changes are suggested as other points to return to.
     private static let listedChanges: Int = 5
 
-    private static let whyPassedOver: String =
-        "were passed over, because they involve a lease or a time to live, or changed no value"
-
     let selection: HistoryFlags
     let db: VikClient
     let output: UndoOutput
@@ -49,7 +46,7 @@ struct UndoPlanner {
         } else {
             try output.show(plan, under: ["Plan to return to version \(plan.since):"])
         }
-        try output.list(passedOver: plan.endangered, since: plan.since)
+        try output.list(passedOver: plan.endangered)
         if plan.writeCount == 0 { try await listLatestChanges() }
         return plan
     }
@@ -67,8 +64,10 @@ struct UndoPlanner {
             let action = UndoAction(difference)
             let origin = Terminal.dim("(\(difference.after.origin))")
             try plan.add(UndoStep(difference), action, example: "\(selection.text(of: difference.key))  \(origin)")
-            if difference.endangersPermanentKey, plan.endangered.count <= UndoOutput.maxPassedOver {
-                plan.endangered.append(difference)
+            let isEndangered = difference.after.expires && difference.before?.isPermanentValue == true
+            if isEndangered, plan.endangered.count <= UndoOutput.maxPassedOver {
+                plan.endangered.append(
+                    LostValue(key: difference.key, intactAt: plan.since, currentVersion: difference.after.version))
             }
             if isDryRun || action == .skip { listed.append((difference.key, action.rawValue)) }
         }
@@ -85,8 +84,10 @@ struct UndoPlanner {
         var plan = try UndoPlan(keepsSteps: !isDryRun)
         var search = try await LatestChanges(selection, db)
         plan.index = search.index
+        let lostValues = try await LostValueSearch(selection, db, at: search.index)
         while let change = try await search.next() {
-            try await requireNoLoss(since: change.version, search)
+            let writes = change.differences.map(\.after)
+            try requireNone(of: try await lostValues.losses(since: change.version, writes: writes))
             let differences = try await currentDifferences(of: change, at: search.index)
             guard differences.contains(where: { UndoAction($0) != .skip }) else { continue }
             plan.since = change.version - 1
@@ -94,14 +95,14 @@ struct UndoPlanner {
             try await show(plan, for: change, &search, records)
             return plan
         }
-        try await requireNoLoss(since: search.searchedAfter, search)
+        try requireNone(of: try await lostValues.losses(since: search.searchedAfter))
         guard !search.hasGivenUp else {
             throw CommandFailure(
                 "none of the changes since version \(search.searchedAfter) can be taken back, and there are too many "
                     + "to search further; name a point with -since", status: ClusterStatus.rejected)
         }
         if search.newestVersion > 0 {
-            try output.say(["The changes up to version \(search.newestVersion) \(Self.whyPassedOver)."])
+            try output.notePassedOver(through: search.newestVersion)
         }
         guard search.searchedAfter == 0 else {
             throw CommandFailure(
@@ -110,23 +111,16 @@ struct UndoPlanner {
                     + "earlier values: vikdb export ARCHIVE -at TIME -prefix PREFIX", status: ClusterStatus.rejected)
         }
         plan.since = search.index
-        try output.say(["Nothing to undo: history is complete, and has no change to take back."])
+        let verdict =
+            search.newestVersion > 0 ? "There is no other change." : "Nothing to undo: nothing was ever written there."
+        try output.say([verdict])
         return plan
     }
 
-    /// Fails if the changes after `version`, which the search has passed over, have altered permanent data, as a put
-    /// with a time to live does. That may be the mistake, so no older change is offered in its place.
-    private func requireNoLoss(since version: UInt64, _ search: LatestChanges) async throws {
-        guard search.newestVersion > version else { return }
-        var losses: [VikClient.Difference] = []
-        for try await difference in try selection.differences(db, since: .version(version)).until(
-            .version(search.index))
-        {
-            if difference.endangersPermanentKey || UndoAction(difference) != .skip { losses.append(difference) }
-            if losses.count > UndoOutput.maxPassedOver { break }
-        }
+    /// A loss in the changes that the search has passed over may be the mistake, so no older change is offered.
+    private func requireNone(of losses: [LostValue]) throws {
         guard !losses.isEmpty else { return }
-        try output.list(passedOver: losses, since: version)
+        try output.list(passedOver: losses)
         throw CommandFailure(
             "nothing was changed: the latest change involves a lease or a time to live, and was passed over; run a "
                 + "command above, or name a point with -since", status: ClusterStatus.rejected)
@@ -159,18 +153,20 @@ struct UndoPlanner {
             try output.list(close, under: "These are some of the changes just before the latest one.")
             if await restoresEarlierValue(change) { remark = "That change restored an earlier value, as an undo does." }
             if series.count > close.count + 1 {
-                let count = series.isWhole ? "\(series.count)" : "at least \(series.count)"
                 let command = try output.command(since: series.first - 1)
                 remark =
-                    "That is the last of \(count) changes without a pause. To take back these \(series.count): "
-                    + command
+                    series.isWhole
+                    ? "That is the last of \(series.count) changes without a pause. To take back all of them: "
+                        + command
+                    : "That is the last of at least \(series.count) changes without a pause. If they are one mistake, "
+                        + "name the time before it, as in -since 5m."
             }
         }
         if search.newestVersion > change.version {
-            try output.say(["Later changes, up to version \(search.newestVersion), \(Self.whyPassedOver)."])
+            try output.notePassedOver(through: search.newestVersion)
         }
         try output.show(plan, under: ["Plan to take back the latest change (\(latest.origin)):"])
-        try output.list(passedOver: plan.endangered, since: plan.since)
+        try output.list(passedOver: plan.endangered)
         if let remark { try output.say([Terminal.bold(remark)]) }
     }
 

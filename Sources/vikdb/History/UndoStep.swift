@@ -28,11 +28,6 @@ enum UndoAction: String, CaseIterable {
     }
 }
 
-extension VikClient.Difference {
-    /// Whether a permanent value was replaced by one that will expire, which an undo skips.
-    var endangersPermanentKey: Bool { after.expires && before?.value != nil && before?.expires == false }
-}
-
 /// One write of an undo.
 struct UndoStep: Sendable {
     let key: VikBytes

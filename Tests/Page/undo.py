@@ -208,6 +208,13 @@ def lists_the_latest_changes(page, cluster):
     expect(page.is_seen("#latest-list"), True)
 
 
+def says_that_later_changes_were_passed_over(page, cluster):
+    write(cluster.nodes[0], b"undo/passed/", [{"key": "a", "value": "good"}])
+    write(cluster.nodes[0], b"undo/passed/", [{"key": "a", "value": "oops", "ttl": 600}])
+    open_dialog(page, "undo/passed/")
+    page.wait("#latest-state", "vikdb undo prints the command")
+
+
 def finds_the_latest_of_many_old_changes(page, cluster):
     node = cluster.nodes[0]
     for number in range(40):
@@ -326,6 +333,7 @@ def works_with_a_small_range_limit(page, cluster):
 STEPS = [
     agrees_with_the_command, shows_the_command_before_several_transactions, shows_values_as_they_scroll_into_view,
     a_rejected_undo_has_changed_nothing, continues_without_history, lists_the_latest_changes,
+    says_that_later_changes_were_passed_over,
     finds_the_latest_of_many_old_changes, the_search_for_changes_is_limited, rejects_a_time_before_the_cluster_began,
     explains_a_point_that_the_node_rejects, accepts_the_points_of_the_command,
     a_listing_that_loses_its_history_says_so, works_with_a_small_range_limit,

@@ -28,6 +28,8 @@ export class ChangeSearch {
     searchedSince = 0;
     /** Whether the search ended before it had enough changes or reached the start of history. */
     isIncomplete = false;
+    /** The newest version that has written any of the keys, even if an undo skips it; 0 if none was read. */
+    newestVersion = 0;
 
     /** @param {Uint8Array} prefix */
     constructor(prefix) {
@@ -83,6 +85,7 @@ export class ChangeSearch {
     async #changesIn(window) {
         const revisions = await this.#readAll(`history?${this.#query}&${window}`, hasEnoughVersions);
         if (!revisions) return null;
+        for (const { version } of revisions) this.newestVersion = Math.max(this.newestVersion, version);
         if (!revisions.some(isUndoable)) return [];
         const differences = await this.#readAll(`history/diff?${this.#query}&${window}`);
         return differences && byVersion(withPredecessors(revisions, differences).filter(isUndoable));

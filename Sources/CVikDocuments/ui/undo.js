@@ -72,6 +72,10 @@ async function showLatestChanges(folder) {
             ? `The search stopped at version ${search.searchedSince}; vikdb history lists earlier changes.`
             : `${dialog.reachOf(extent)}.`;
         if (search.changes.length === 0) state = `No change to undo was found. ${state}`;
+        if (search.newestVersion > (search.changes[0]?.[0].version ?? 0)) {
+            state = `Changes with a lease or a TTL, up to version ${search.newestVersion}, are not listed. If one has `
+                + `ended a permanent key, vikdb undo prints the command that restores it. ${state}`;
+        }
     } catch (failure) {
         if (!(failure instanceof Failure)) throw failure;
         state = sentence(failure.message);

@@ -152,6 +152,19 @@ extension ProcessTests {
             #expect(run.output == "5\ngood\n0\n", "\(run.errors)")
         }
 
+        @Test func onlyAValueThatALifetimeHasEndedCountsAsLost() throws {
+            let run = try run(
+                #"""
+                { vikdb put lock old; vikdb delete lock; vikdb put lock me -ttl 1h; } >log
+                vikdb undo lock | grep -c 'was permanent'
+                { vikdb put k good; vikdb put k oops -ttl 1h; vikdb put k oops; } >log
+                eval "$(vikdb undo k | grep '^    ') -yes" >log; vikdb get k
+                before=$(vikdb put same x); vikdb put same x -ttl 1h >log
+                vikdb undo same -since $before | grep -c 'was permanent'
+                """#)
+            #expect(run.output == "0\ngood\n1\n", "\(run.errors)")
+        }
+
         @Test(.tags(.realTime)) func planForTheEndOfAnImportNamesTheCommandForAllOfIt() throws {
             let run = try run(
                 #"""

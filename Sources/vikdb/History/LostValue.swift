@@ -3,92 +3,125 @@ import VikClient
 
 /// A permanent value that a write with a lease or a time to live has ended, or will end. An undo skips such writes.
 struct LostValue {
+    enum Fate {
+        case gone
+        case replaced
+        /// With the key's current version.
+        case expiring(UInt64)
+    }
+
     let key: VikBytes
     /// A state in which the key had that value for good.
     let intactAt: UInt64
-    /// Nil if the key is gone.
-    let currentVersion: UInt64?
+    let fate: Fate
 }
 
 extension VikClient.Revision {
     var isPermanentValue: Bool { value != nil && !UndoAction.skips(self) }
-    /// The key's version after this change; nil after a delete.
-    var resultingVersion: UInt64? { value == nil ? nil : version }
 }
 
-/// Finds the newest permanent value of each key that has lost it between two states.
+/// Finds the values that were lost after some version. It lists the keys that may be affected, and then reads the
+/// history of each.
 struct LostValueSearch {
     /// History does not list touches. Only a scan of the present shows them, of at most this many keys.
     private static let maxScannedKeys: Int = 10_000
-    /// Nor does a comparison list a key that has kept its value. At most this many of those are looked up.
-    private static let maxLookups: Int = 100
+    private static let maxSuspects: Int = 1_000
+    private static let revisionsPerPage: Int = 100
 
     private let selection: HistoryFlags
     private let db: VikClient
     private let index: UInt64
-    /// The versions of the keys that have a lease or a time to live now.
-    private var expiring: [VikBytes: UInt64] = [:]
+    /// The keys that have a lease or a time to live now.
+    private var expiring: Set<VikBytes> = []
 
     init(_ selection: HistoryFlags, _ db: VikClient, at index: UInt64) async throws {
         self.selection = selection
         self.db = db
         self.index = index
-        for entry in try await currentEntries() where entry.expires { expiring[entry.key] = entry.version }
+        if selection.prefix == nil {
+            if let entry = try await db.get(try selection.bytes()), entry.expires { expiring = [entry.key] }
+        } else {
+            let scan = db.scan(prefix: try selection.bytes()).keysOnly()
+            for try await entry in scan.prefix(Self.maxScannedKeys) where entry.expires { expiring.insert(entry.key) }
+        }
     }
 
-    /// - Parameter writes: those of `version` itself.
-    func losses(since version: UInt64, writes: [VikClient.Revision] = []) async throws -> [LostValue] {
+    /// Stops once it has more than are listed.
+    ///
+    /// - Parameter written: the keys that `version` itself has written.
+    func losses(since version: UInt64, written: [VikBytes] = []) async throws -> [LostValue] {
+        let keys = try await suspects(since: version, first: written.filter(expiring.contains))
         var losses: [LostValue] = []
-        // The keys whose newest permanent value has been found.
-        var found: Set<VikBytes> = []
-
-        // The keys whose last write expires, unless they turn out to have had another value at `version`.
-        var rewritten: [VikBytes: UInt64] = [:]
-
-        // Revisions are listed by key, newest first.
-        var newest: VikClient.Revision?
-        let revisions = try selection.revisions(db, since: .version(version)).until(.version(index))
-        for try await revision in revisions.keysOnly() {
-            if newest?.key != revision.key {
-                newest = revision
-                if revision.expires { rewritten[revision.key] = revision.version }
-            }
-            guard revision.isPermanentValue, found.insert(revision.key).inserted else { continue }
-            guard newest?.version != revision.version || expiring[revision.key] != nil else { continue }
-            losses.append(
-                LostValue(key: revision.key, intactAt: revision.version, currentVersion: newest?.resultingVersion))
+        for key in keys.prefix(Self.maxSuspects) where losses.count <= UndoOutput.maxPassedOver {
+            if let loss = try await loss(of: key, since: version) { losses.append(loss) }
         }
-
-        let differences = try selection.differences(db, since: .version(version)).until(.version(index))
-        for try await change in differences.keysOnly() {
-            rewritten[change.key] = nil
-            guard change.before?.isPermanentValue == true, found.insert(change.key).inserted else { continue }
-            losses.append(LostValue(key: change.key, intactAt: version, currentVersion: change.after.resultingVersion))
-        }
-
-        for write in writes where write.isPermanentValue {
-            guard let current = expiring[write.key], found.insert(write.key).inserted else { continue }
-            losses.append(LostValue(key: write.key, intactAt: version, currentVersion: current))
-        }
-
-        let newestFirst = rewritten.filter { !found.contains($0.key) }.sorted { $0.value > $1.value }
-        for (key, current) in newestFirst.prefix(Self.maxLookups) {
-            var earlier = db.history(of: key).until(.version(version)).keysOnly().pageSize(1).makeAsyncIterator()
-            guard try await earlier.next()?.isPermanentValue == true else { continue }
-            losses.append(LostValue(key: key, intactAt: version, currentVersion: current))
+        if keys.count > Self.maxSuspects, losses.isEmpty {
+            StandardError.warn(
+                "undo",
+                "it is unknown whether \(keys.count - Self.maxSuspects) more keys with a lease or a time to live were "
+                    + "permanent before; name one key or a longer prefix to find out")
         }
         return losses
     }
 
-    private func currentEntries() async throws -> [VikClient.Entry] {
-        if selection.prefix == nil {
-            let entry = try await db.get(try selection.bytes())
-            return entry.map { [$0] } ?? []
+    /// The likeliest come first.
+    private func suspects(since version: UInt64, first: [VikBytes]) async throws -> [VikBytes] {
+        var keys = first
+        var changed: Set<VikBytes> = []
+        let differences = try selection.differences(db, since: .version(version)).until(.version(index))
+        for try await change in differences.keysOnly() {
+            changed.insert(change.key)
+            if change.before?.isPermanentValue == true { keys.append(change.key) }
         }
-        let scan = db.scan(prefix: try selection.bytes()).keysOnly()
-        var entries: [VikClient.Entry] = []
-        for try await entry in scan.prefix(Self.maxScannedKeys) { entries.append(entry) }
-        return entries
+        // A comparison omits a key that was given a lifetime together with its old value.
+        var unchanged: [VikBytes] = []
+        var previousKey: VikBytes?
+        let revisions = try selection.revisions(db, since: .version(version)).until(.version(index))
+        for try await revision in revisions.keysOnly() {
+            let isNewest = revision.key != previousKey
+            previousKey = revision.key
+            if revision.isPermanentValue, keys.last != revision.key { keys.append(revision.key) }
+            if isNewest, revision.expires, !changed.contains(revision.key) { unchanged.append(revision.key) }
+        }
+        var seen: Set<VikBytes> = []
+        return (keys + unchanged).filter { seen.insert($0).inserted }
+    }
+
+    private func loss(of key: VikBytes, since version: UInt64) async throws -> LostValue? {
+        var revisions = db.history(of: key).until(.version(index)).keysOnly().pageSize(Self.revisionsPerPage)
+            .makeAsyncIterator()
+        guard let newest = try await revisions.next() else { return nil }
+        let wasTouched = newest.isPermanentValue && expiring.contains(key)
+        if wasTouched { return LostValue(key: key, intactAt: newest.version, fate: .expiring(newest.version)) }
+
+        var successor = newest
+        while successor.version > version, let revision = try await revisions.next() {
+            guard revision.isPermanentValue else {
+                successor = revision
+                continue
+            }
+            guard try await involvesLifetime(successor) else { return nil }
+            let intactAt = max(revision.version, version)
+            if newest.expires { return LostValue(key: key, intactAt: intactAt, fate: .expiring(newest.version)) }
+            let isRestored = try await difference(of: key, from: intactAt, to: index) == nil
+            return isRestored
+                ? nil : LostValue(key: key, intactAt: intactAt, fate: newest.value == nil ? .gone : .replaced)
+        }
+        return nil
+    }
+
+    /// Whether a change is a put with a lifetime, or the end of a key that a touch has given one.
+    private func involvesLifetime(_ change: VikClient.Revision) async throws -> Bool {
+        guard change.value == nil else { return change.expires }
+        return try await difference(of: change.key, from: change.version - 1, to: change.version)?.before?.expires
+            == true
+    }
+
+    private func difference(of key: VikBytes, from start: UInt64, to end: UInt64) async throws -> VikClient.Difference?
+    {
+        var differences = db.differences(of: key, since: .version(start)).until(.version(end)).keysOnly()
+            .makeAsyncIterator()
+        return try await differences.next()
     }
 }
 

@@ -137,7 +137,12 @@ final class UndoOutput {
         guard let earliest = losses.map(\.intactAt).min() else { return }
         var lines = ["These permanent keys got a lease or a time to live. Each command restores one:"]
         for loss in losses.prefix(Self.maxPassedOver) {
-            let fate = loss.currentVersion == nil ? "is gone" : "will expire"
+            let fate =
+                switch loss.fate {
+                case .gone: "is gone"
+                case .replaced: "has another value"
+                case .expiring: "will expire; if it is a lock or session now, this ends that"
+                }
             lines.append("  \(selection.text(of: loss.key)) was permanent at version \(loss.intactAt), and \(fate)")
             lines.append("    " + command(restoring: loss))
         }
@@ -150,7 +155,9 @@ final class UndoOutput {
 
     private func command(restoring loss: LostValue) -> String {
         let key = HistoryFlags.shellArguments(for: loss.key.data)
-        guard let version = loss.currentVersion else { return "vikdb undo \(key) -since \(loss.intactAt)" + connection }
+        guard case .expiring(let version) = loss.fate else {
+            return "vikdb undo \(key) -since \(loss.intactAt)" + connection
+        }
         // Through a file, because with a pipe a failed get would store an empty value.
         let get = "vikdb get \(key) -at \(loss.intactAt) -output raw" + connection
         let put = "vikdb put \(key) -if-version \(version)" + connection

@@ -42,7 +42,10 @@ struct UndoPlanner {
             try add(page.items, to: &plan)
         }
         if plan.counts.isEmpty {
-            try output.say(["Nothing to undo: no value differs from version \(plan.since)."])
+            // A key may have kept its value, and got a lifetime.
+            plan.endangered = try await LostValueSearch(selection, db, at: plan.index).losses(since: plan.since)
+            let verdict = plan.endangered.isEmpty ? "Nothing to undo: no" : "No"
+            try output.say(["\(verdict) value differs from version \(plan.since)."])
         } else {
             try output.show(plan, under: ["Plan to return to version \(plan.since):"])
         }
@@ -67,7 +70,7 @@ struct UndoPlanner {
             let isEndangered = difference.after.expires && difference.before?.isPermanentValue == true
             if isEndangered, plan.endangered.count <= UndoOutput.maxPassedOver {
                 plan.endangered.append(
-                    LostValue(key: difference.key, intactAt: plan.since, currentVersion: difference.after.version))
+                    LostValue(key: difference.key, intactAt: plan.since, fate: .expiring(difference.after.version)))
             }
             if isDryRun || action == .skip { listed.append((difference.key, action.rawValue)) }
         }
@@ -86,8 +89,8 @@ struct UndoPlanner {
         plan.index = search.index
         let lostValues = try await LostValueSearch(selection, db, at: search.index)
         while let change = try await search.next() {
-            let writes = change.differences.map(\.after)
-            try requireNone(of: try await lostValues.losses(since: change.version, writes: writes))
+            let written = change.differences.map(\.key)
+            try requireNone(of: try await lostValues.losses(since: change.version, written: written))
             let differences = try await currentDifferences(of: change, at: search.index)
             guard differences.contains(where: { UndoAction($0) != .skip }) else { continue }
             plan.since = change.version - 1
@@ -95,7 +98,11 @@ struct UndoPlanner {
             try await show(plan, for: change, &search, records)
             return plan
         }
-        try requireNone(of: try await lostValues.losses(since: search.searchedAfter))
+        do {
+            try requireNone(of: try await lostValues.losses(since: search.searchedAfter))
+        } catch let error as VikError where error.code == .gone && search.searchedAfter > 0 {
+            // The beginning of history has moved on, so the latest change is reported as unknown below.
+        }
         guard !search.hasGivenUp else {
             throw CommandFailure(
                 "none of the changes since version \(search.searchedAfter) can be taken back, and there are too many "
@@ -152,7 +159,7 @@ struct UndoPlanner {
             }
             try output.list(close, under: "These are some of the changes just before the latest one.")
             if await restoresEarlierValue(change) { remark = "That change restored an earlier value, as an undo does." }
-            if series.count > close.count + 1 {
+            if series.count > Self.listedChanges {
                 let command = try output.command(since: series.first - 1)
                 remark =
                     series.isWhole

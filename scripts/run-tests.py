@@ -73,7 +73,10 @@ class Scheduler:
         running = [process.job.kind for process in self._running]
         if kind is Kind.REAL_TIME and Kind.WAITING in running:
             return False
-        return running.count(kind) < (self._cores if kind is Kind.COMPUTING else self._max_jobs)
+        # Waiting for a core does not count as a stall, so fewer of these run at once.
+        real_time_jobs = max(1, self._max_jobs // 2)
+        limits = {Kind.COMPUTING: self._cores, Kind.WAITING: self._max_jobs, Kind.REAL_TIME: real_time_jobs}
+        return running.count(kind) < limits[kind]
 
     def _freezer_for(self, job: Job) -> Freezer | None:
         if self._stall_seed is None or job.is_rerun:

@@ -156,13 +156,13 @@ extension ProcessTests {
             let run = try run(
                 #"""
                 { vikdb put lock old; vikdb delete lock; vikdb put lock me -ttl 1h; } >log
-                vikdb undo lock | grep -c 'was permanent'
-                { vikdb put k good; vikdb put k oops -ttl 1h; vikdb put k oops; } >log
+                vikdb undo lock >advice; echo $?; grep -c 'was permanent' advice
+                { vikdb put k good; vikdb put k oops -ttl 1h; vikdb put k oops; vikdb put k oops; } >log
                 eval "$(vikdb undo k | grep '^    ') -yes" >log; vikdb get k
-                before=$(vikdb put same x); vikdb put same x -ttl 1h >log
-                vikdb undo same -since $before | grep -c 'was permanent'
+                before=$(vikdb put same x); { vikdb put same y; vikdb put same x -ttl 1h; } >log
+                vikdb undo same -since $before | grep -c "was permanent at version $before,"
                 """#)
-            #expect(run.output == "0\ngood\n1\n", "\(run.errors)")
+            #expect(run.output == "5\n0\ngood\n1\n", "\(run.errors)")
         }
 
         @Test(.tags(.realTime)) func planForTheEndOfAnImportNamesTheCommandForAllOfIt() throws {

@@ -64,6 +64,18 @@ struct LostValueSearch {
         return losses
     }
 
+    /// The keys that were permanent at `version` and will now expire, each to be restored to that version.
+    func expiringKeys(permanentAt version: UInt64) async throws -> [LostValue] {
+        var found: [LostValue] = []
+        for loss in try await losses(since: version) {
+            guard case .expiring = loss.fate else { continue }
+            var earlier = db.history(of: loss.key).until(.version(version)).keysOnly().pageSize(1).makeAsyncIterator()
+            guard try await earlier.next()?.isPermanentValue == true else { continue }
+            found.append(LostValue(key: loss.key, intactAt: version, fate: loss.fate))
+        }
+        return found
+    }
+
     /// The likeliest come first.
     private func suspects(since version: UInt64, first: [VikBytes]) async throws -> [VikBytes] {
         var keys = first
@@ -100,7 +112,13 @@ struct LostValueSearch {
                 successor = revision
                 continue
             }
-            guard try await involvesLifetime(successor) else { return nil }
+            guard try await involvesLifetime(successor) else {
+                // A put that was merely repeated has been passed over too.
+                let change = try await difference(of: key, from: successor.version - 1, to: successor.version)
+                guard change == nil else { return nil }
+                successor = revision
+                continue
+            }
             let intactAt = max(revision.version, version)
             if newest.expires { return LostValue(key: key, intactAt: intactAt, fate: .expiring(newest.version)) }
             let isRestored = try await difference(of: key, from: intactAt, to: index) == nil

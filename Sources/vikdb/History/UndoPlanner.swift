@@ -43,7 +43,8 @@ struct UndoPlanner {
         }
         if plan.counts.isEmpty {
             // A key may have kept its value, and got a lifetime.
-            plan.endangered = try await LostValueSearch(selection, db, at: plan.index).losses(since: plan.since)
+            let search = try await LostValueSearch(selection, db, at: plan.index)
+            plan.endangered = try await search.expiringKeys(permanentAt: plan.since)
             let verdict = plan.endangered.isEmpty ? "Nothing to undo: no" : "No"
             try output.say(["\(verdict) value differs from version \(plan.since)."])
         } else {
@@ -92,7 +93,14 @@ struct UndoPlanner {
             let written = change.differences.map(\.key)
             try requireNone(of: try await lostValues.losses(since: change.version, written: written))
             let differences = try await currentDifferences(of: change, at: search.index)
-            guard differences.contains(where: { UndoAction($0) != .skip }) else { continue }
+            guard differences.contains(where: { UndoAction($0) != .skip }) else {
+                let undoableKeys = Set(change.undoable.map(\.key))
+                guard differences.contains(where: { undoableKeys.contains($0.key) }) else { continue }
+                throw CommandFailure(
+                    "nothing was changed: the keys of the latest change (\(change.firstWrite.origin)) now have a lease "
+                        + "or a time to live. Once they are gone, run: \(try output.command(since: change.version - 1))",
+                    status: ClusterStatus.rejected)
+            }
             plan.since = change.version - 1
             try add(differences, to: &plan)
             try await show(plan, for: change, &search, records)

@@ -3287,6 +3287,14 @@ components:
           enum: [leader, follower, candidate, unknown, single-node]
         health: {enum: ["true", "false"], description: The status as etcd's clients expect it.}
         error: {type: string, description: Why the node cannot serve.}
+        token_mode:
+          description: Unless it is `off`, `/cluster/status` expects an access token. Absent on a standalone node.
+          enum: ["off", observe, enforce]
+        warnings: {$ref: "#/components/schemas/Warnings"}
+    Warnings:
+      description: One sentence for each certificate or CA that expires within 30 days. Absent if there is none.
+      type: array
+      items: {type: string}
     ClusterStatus:
       oneOf:
         - title: A node without `-node-id`
@@ -3295,6 +3303,7 @@ components:
           properties:
             replication: {const: false}
             mode: {const: single-node}
+            warnings: {$ref: "#/components/schemas/Warnings"}
         - title: A node of a cluster
           type: object
           required:
@@ -3349,6 +3358,13 @@ components:
               type: array
               items: {$ref: "#/components/schemas/Member"}
             history: {$ref: "#/components/schemas/HistoryStatus"}
+            member_id: {type: string, pattern: "^[0-9a-f]+$", description: This node's id. Present with `peers`.}
+            peers:
+              description: |
+                This node's links with the other members or, before the first election, with the other entries of
+                `-cluster`. Absent while the node waits to be added, and before version 0.7.
+              type: array
+              items: {$ref: "#/components/schemas/Peer"}
             peer_security:
               description: The credentials that peers must present.
               enum: [none, secret, certificate, secret and certificate]
@@ -3357,6 +3373,28 @@ components:
               description: Members connected without encryption. Present only with `-accept-plain-peers`.
               items: {type: string}
             trouble: {type: string, description: Why the node cannot serve. Absent if it can.}
+            warnings: {$ref: "#/components/schemas/Warnings"}
+    Peer:
+      type: object
+      required: [node_id, member_id, address, outgoing, incoming]
+      properties:
+        node_id:
+          type: [string, "null"]
+          description: "`null` if this node has not been in contact with the peer since it started."
+        member_id: {type: string, pattern: "^[0-9a-f]+$"}
+        address: {type: string, description: Replication address.}
+        outgoing: {$ref: "#/components/schemas/PeerLink", description: From this node to the peer.}
+        incoming: {$ref: "#/components/schemas/PeerLink", description: From the peer to this node.}
+    PeerLink:
+      type: object
+      required: [connected, since_ms]
+      properties:
+        connected: {type: boolean}
+        since_ms: {type: integer, minimum: 0, description: How long ago `connected` took its current value.}
+        cause:
+          description: Why the last connection or attempt failed. Absent while connected, or if this node cannot tell.
+          enum: [timeout, refused, no_route, name_not_found, secret, certificate, other_cluster, rejected, closed]
+        diagnosis: {type: string, description: "The cause and what to check, for people. Absent while connected."}
     Member:
       type: object
       required: [node_id, member_id, address, api_address, api_url, role, leads]

@@ -25,6 +25,7 @@ case $task in
     test)
         python3 -c 'import ensurepip, venv' 2>/dev/null || packages+=(python3-venv)
         command -v ip >/dev/null || packages+=(iproute2)
+        PATH=$PATH:/usr/sbin command -v nft >/dev/null || packages+=(nftables)
         PATH=$PATH:/usr/sbin command -v nginx >/dev/null || packages+=(nginx-light)
         command -v jq >/dev/null || packages+=(jq)
         command -v pkill >/dev/null || packages+=(procps)

@@ -83,6 +83,9 @@ static const unsigned char lease_row_js[] = {
 static const unsigned char leases_js[] = {
 #embed "ui/leases.js"
 };
+static const unsigned char links_js[] = {
+#embed "ui/links.js"
+};
 static const unsigned char lock_queue_js[] = {
 #embed "ui/lock-queue.js"
 };
@@ -157,6 +160,7 @@ static const vik_document documents[] = {
     DOCUMENT("layout.js", SCRIPT, layout_js),
     DOCUMENT("lease-row.js", SCRIPT, lease_row_js),
     DOCUMENT("leases.js", SCRIPT, leases_js),
+    DOCUMENT("links.js", SCRIPT, links_js),
     DOCUMENT("lock-queue.js", SCRIPT, lock_queue_js),
     DOCUMENT("metrics.js", SCRIPT, metrics_js),
     DOCUMENT("operations.js", SCRIPT, operations_js),

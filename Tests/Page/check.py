@@ -24,6 +24,7 @@ from functools import partial
 import history
 import layout
 import leases
+import links
 import tokens
 import undo
 import values
@@ -402,6 +403,8 @@ def check(options, page, cluster):
     report(page, leases.handles_many_leases, cluster)
     for step in tokens.STEPS:
         report(page, step, cluster)
+    with Cluster(None, ["-log-level", "warning"]) as other:
+        report(page, links.shows_a_broken_link, other, options.images)
 
 
 def report(page, step, *arguments):

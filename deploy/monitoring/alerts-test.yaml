@@ -73,6 +73,40 @@ tests:
         eval_time: 39m
         exp_samples: []
 
+  - name: node c cannot reach node b, and later goes down
+    interval: 1m
+    input_series:
+      - series: vikdb_peer_connected{cluster="main",instance="a",node_id="b",direction="outgoing"}
+        values: 1x40
+      - series: vikdb_peer_connected{cluster="main",instance="a",node_id="c",direction="outgoing"}
+        values: 1x19 0x20
+      - series: vikdb_peer_connected{cluster="main",instance="b",node_id="c",direction="outgoing"}
+        values: 1x19 0x20
+      - series: vikdb_peer_connected{cluster="main",instance="b",node_id="c",direction="incoming"}
+        values: 1x4 0x35
+      - series: vikdb_peer_connected{cluster="main",instance="c",node_id="b",direction="outgoing"}
+        values: 1x4 0x14 stale
+      # Another cluster's node of the same name says nothing about this one.
+      - series: vikdb_peer_connected{cluster="other",instance="x",node_id="c",direction="outgoing"}
+        values: 1x40
+    alert_rule_test:
+      - alertname: VikDBLinkBroken
+        eval_time: 9m
+        exp_alerts: []
+      - alertname: VikDBLinkBroken
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: main, instance: c, node_id: b, direction: outgoing}
+            exp_annotations:
+              summary: c cannot reach b, which is running
+              description: >-
+                The next failure or restart may stop the cluster. vikdb status names the address and the likely cause,
+                usually a firewall. Restart no node until vikdb health -links passes.
+              runbook: 'docs/runbook.md, "Connections between nodes"'
+      - alertname: VikDBLinkBroken
+        eval_time: 35m
+        exp_alerts: []
+
   - name: a standalone node
     interval: 1m
     input_series:

@@ -131,6 +131,21 @@ groups:
             move the node to a faster one.
           runbook: 'docs/runbook.md, "Disk and engine"'
 
+      # A peer without any working link is down or cut off, which has its own alerts.
+      - alert: VikDBLinkBroken
+        expr: |
+          vikdb_peer_connected{direction="outgoing"} == 0
+            and on (cluster, node_id) max by (cluster, node_id) (vikdb_peer_connected) == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} cannot reach {{ $labels.node_id }}, which is running"
+          description: >-
+            The next failure or restart may stop the cluster. vikdb status names the address and the likely cause,
+            usually a firewall. Restart no node until vikdb health -links passes.
+          runbook: 'docs/runbook.md, "Connections between nodes"'
+
       # If a node is down, that is the cause, and has its own alert.
       - alert: VikDBFollowerSilent
         expr: |
@@ -157,7 +172,7 @@ groups:
           description: >-
             If "snapshot_percent" in /cluster/members of {{ $labels.instance }} grows, a snapshot is in progress: wait.
             Otherwise the disk or the network of {{ $labels.node_id }} is too slow for the load.
-          runbook: 'docs/operations.md, "The log"'
+          runbook: 'docs/runbook.md, "Disk and engine"'
 
       - alert: VikDBDiskFull
         expr: vikdb_disk_full == 1
@@ -228,7 +243,7 @@ groups:
           description: >-
             Its log outran the previous one. Raise -log-retention-max or -snapshot-rate, or followers may never catch
             up at this load.
-          runbook: 'docs/operations.md, "The log"'
+          runbook: 'docs/runbook.md, "Disk and engine"'
 
       - alert: VikDBAuditLinesLost
         expr: increase(vikdb_audit_lines_dropped_total[1h]) > 0

@@ -56,7 +56,9 @@ function withLeader(members, status) {
     const [claimant] = members
         .filter((member) => member.status?.is_leader)
         .sort((one, other) => other.status.term - one.status.term);
-    const leader = claimant ?? members.find((member) => member.node_id === status.leader_id);
+    // Behind a broken link, the serving node may know no leader although the others do.
+    const leaderName = status.leader_id ?? members.map((member) => member.status?.leader_id).find(Boolean);
+    const leader = claimant ?? members.find((member) => member.node_id === leaderName);
     const progress = new Map(leader?.status?.members?.map((member) => [member.node_id, member]));
     return {
         leader,

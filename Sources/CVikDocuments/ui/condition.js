@@ -1,3 +1,4 @@
+import { isPartlyConnected } from './links.js';
 import { whole } from './words.js';
 
 const silentAfter = 3000;
@@ -8,12 +9,13 @@ const onTheWay = 1024;
 /**
  * Describes a member's health.
  *
- * @returns `text`, and `isTrouble` if the member needs attention
+ * @returns `text`, `isTrouble` if the member needs attention, and `isLink` if only its links are at fault
  */
 export function condition(member, view) {
     if (view.failure && !member.isServing) return { text: 'unknown' };
     const trouble = troubleOf(member, view);
     if (trouble) return { text: trouble, isTrouble: true };
+    if (isPartlyConnected(member, view.members)) return { text: 'has a broken link', isTrouble: true, isLink: true };
     if (member.snapshot !== undefined) return { text: `receiving a snapshot: ${member.snapshot}%` };
     if (member.leads) return { text: 'leading' };
     if (!view.leader) return { text: 'waiting for a leader' };
@@ -22,10 +24,13 @@ export function condition(member, view) {
 }
 
 function troubleOf(member, view) {
+    // A broken link explains why a status cannot be relayed, or why the leader hears nothing.
+    const isExplained = isPartlyConnected(member, view.members);
+    if (!member.status && isExplained) return null;
     if (!member.status) return isHeard(member) ? 'is replicating, but its API is not responding' : 'is not responding';
     if (member.status.trouble) return member.status.trouble;
     if (isFull(member)) return 'has a full disk and is rejecting writes';
-    if (isCutOff(member, view)) return 'is up but not responding to the leader';
+    if (isCutOff(member, view) && !isExplained) return 'is up but not responding to the leader';
     if (member.snapshot === undefined && member.lag > farBehind) return `is ${whole(member.lag)} entries behind`;
     if (member.api_address_shared) return 'advertises the same API address as another member';
     return null;
@@ -44,6 +49,6 @@ export const isFull = (member) => member.metrics?.get('vikdb_disk_full') === 1;
 
 /** Whether a member may vote now, as far as this page can tell. */
 export function isPresent(member, view) {
-    if (isLeading(member)) return true;
+    if (isLeading(member) || isPartlyConnected(member, view.members)) return true;
     return isLeading(view.leader) ? isHeard(member) : member.status !== undefined && !member.status.stale;
 }

@@ -1,4 +1,5 @@
 import { condition, isFull, isLeading, isPresent } from './condition.js';
+import { brokenLinks, isPartlyConnected, smallestFatalLosses, whyUnreachable } from './links.js';
 import { count, duration, list, whole } from './words.js';
 
 /** In seconds, as in the alert rules. */
@@ -14,6 +15,10 @@ export function diagnose(view) {
     if (view.failure) return unreachable(view);
     const serving = view.members.find((member) => member.isServing);
     const problems = view.members.map((member) => complaint(member, view)).filter(Boolean);
+    problems.push(...brokenLinks(view.members));
+    for (const { node_id, status } of view.members) {
+        problems.push(...(status?.warnings ?? []).map((warning) => `${node_id}: ${warning}`));
+    }
     if (view.archive?.lag_seconds > maxArchiveLag) {
         problems.push(`The archive is ${duration(view.archive.lag_seconds)} behind: check vikdb backup -follow`);
     }
@@ -32,10 +37,11 @@ export function diagnose(view) {
     }
     const voters = view.members.filter((member) => member.role === 'voter');
     const present = voters.filter((member) => isPresent(member, view));
-    const spare = present.length - Math.floor(voters.length / 2) - 1;
-    if (spare < 0) return withoutMajority(serving, problems, present, voters);
-    if (isLeading(view.leader)) return led(view, serving, problems, spare);
-    return !view.leader || view.leader.status ? electing(problems) : unheard(view.leader, problems);
+    if (2 * present.length <= voters.length) return withoutMajority(serving, problems, present, voters);
+    const losses = smallestFatalLosses(present, voters.length);
+    if (isLeading(view.leader)) return led(view, serving, problems, reserve(losses, present));
+    if (view.leader && !view.leader.status) return unheard(view, problems, reserve(losses, present));
+    return losses[0].length === 0 ? disconnected(problems) : electing(problems);
 }
 
 /** A single problem becomes the title; `title` is used when there are none. */
@@ -47,11 +53,12 @@ function health(problems, title) {
 
 /** What is wrong with a member; null if nothing is. */
 function complaint(member, view) {
-    const { text, isTrouble } = condition(member, view);
-    if (!isTrouble) return null;
+    const { text, isTrouble, isLink } = condition(member, view);
+    if (!isTrouble || isLink) return null;
     // A problem that the node reports itself is already a full sentence.
     if (text === member.status?.trouble) return `${member.node_id}: ${text}`;
-    return `${member.node_id}${member.isServing ? ', which serves this page,' : ''} ${text}`;
+    const cause = member.status ? '' : whyUnreachable(member, view.members);
+    return `${member.node_id}${member.isServing ? ', which serves this page,' : ''} ${text}${cause}`;
 }
 
 function whatWorks(leader, serving) {
@@ -59,8 +66,15 @@ function whatWorks(leader, serving) {
     return serving.status.trouble ? 'Reads and writes work on other members' : 'Reads and writes work';
 }
 
-function led(view, serving, problems, spare) {
-    const reserve = spare > 0 ? `the cluster can lose ${count(spare, 'voter')}` : 'the cluster has no voter to spare';
+/** How many voters may fail, given the smallest sets whose loss would stop the cluster. */
+function reserve(losses, present) {
+    const spare = losses[0].length - 1;
+    if (spare > 0) return `the cluster can lose ${count(spare, 'voter')}`;
+    if (spare < 0 || losses.length === present.length) return 'the cluster has no voter to spare';
+    return `losing ${losses.map(([voter]) => voter.node_id).join(' or ')} would stop the cluster`;
+}
+
+function led(view, serving, problems, reserve) {
     const leads = `${view.leader.node_id} is the leader`;
     const others = view.members.length > 1 ? `, and all ${whole(view.members.length)} members are responding` : '';
     const works = `${whatWorks(view.leader, serving)}; ${reserve}.`;
@@ -68,9 +82,11 @@ function led(view, serving, problems, spare) {
 }
 
 /** The other members follow this leader, but the page cannot reach it. */
-function unheard(leader, problems) {
-    const works = `The other members consider ${leader.node_id} the leader. `
-        + 'If it is down, they will elect a new one in a second or two.';
+function unheard({ leader, members }, problems, reserve) {
+    const outlook = isPartlyConnected(leader, members)
+        ? `It is running, but this node cannot query it; ${reserve}.`
+        : 'If it is down, they will elect a new one in a second or two.';
+    const works = `The other members consider ${leader.node_id} the leader. ${outlook}`;
     return { ...health(problems, ''), works };
 }
 
@@ -81,6 +97,11 @@ function electing(problems) {
     const cause = 'The members are electing a leader. This takes a second or two.';
     const title = 'An election is under way';
     return { kind: 'bad', level: 'No leader', title, problems: [cause, ...problems], works: refused };
+}
+
+function disconnected(problems) {
+    const title = 'No voter is connected to a majority';
+    return { kind: 'bad', level: 'No leader', title, problems, works: refused };
 }
 
 function withoutMajority(serving, problems, present, voters) {

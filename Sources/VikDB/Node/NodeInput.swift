@@ -21,6 +21,8 @@ package enum NodeInput: Sendable {
     /// The connection that carries entries to a member is open, or broke.
     case appendsOpened(MemberID)
     case appendsCutOff(MemberID)
+    /// The state of the links with all peers, for the status and the log. No decision depends on it.
+    case linksChanged([PeerLinks])
     /// A node of this cluster connected, but the log does not name it. It may have joined while this node was offline.
     indirect case acquainted(Hello)
     /// The snapshot connection to a member is open, or broke and is dialled again.

@@ -6,7 +6,10 @@ extension NodeShell {
 
     /// Requests the status or metrics of the named member.
     func requestReport(_ subject: PeerRequest.Subject, of nodeName: String, _ caller: Caller<ReportOutcome>) {
-        guard let member = core.configuration?.members.first(where: { $0.nodeName == nodeName })?.id else {
+        let listed = core.configuration?.members.first { $0.nodeName == nodeName }?.id
+        // Before the first election, founders know each other's names only from handshakes.
+        let founder = logTellsMembers ? nil : links.peers.first { $0.nodeName == nodeName }?.id
+        guard let member = listed ?? founder else {
             return replies.append(.noReport(.noSuchMember(nodeName)), to: caller)
         }
         if let obstacle = obstacle(toAsking: member) { return replies.append(.noReport(obstacle), to: caller) }

@@ -33,12 +33,14 @@ extension NodeShell {
         let logBytes = lanes.log.bytesOnDisk
         let members = memberStatuses
         let trouble = trouble
+        let tokenMode: TokenMode = lanes.engine.tokens.version > 0 ? lanes.engine.tokens.policy.mode : .off
         status.board.update { status in
             status.memtableBytes = engine.memtableBytes
             status.tableCount = engine.tableCount
             status.logBytes = logBytes
             status.members = members
             status.level = level
+            status.tokenMode = identity.isReplicated ? tokenMode : nil
             status.history = history.extent ?? provisionalHistoryExtent
             status.maxHistoryBytes = min(lanes.engine.options.history?.maxBytes ?? 0, history.spareBytes)
             status.archive = archive.status(at: now, wallTime: history.wallClock?())
@@ -66,7 +68,7 @@ extension NodeShell {
         status.metrics.logWrittenBytes = lanes.log.writtenBytes
         if lanes.engine.tokens.version > 0 {
             status.metrics.tokens = lanes.engine.tokens.count
-            status.metrics.tokenMode = lanes.engine.tokens.policy.mode
+            status.metrics.tokenMode = tokenMode
         }
         status.metrics.freeBytes = disk.freeBytes
         status.board.publish(status.metrics)
@@ -104,7 +106,7 @@ extension NodeShell {
             }
         }
         if identity.founders.isEmpty, core.storeState != .entries { return "joining: the leader has sent nothing yet" }
-        if let obstacle = bootstrap.plan?.obstacle(hasSeenTerm: hasSeenTerm) { return obstacle }
+        if let obstacle = bootstrap.plan?.obstacle(hasSeenTerm: hasSeenTerm, peers: links.peers) { return obstacle }
         if core.storeState == .entries, !core.mayVote {
             return "waiting for a majority of the others to record this node's store"
         }

@@ -18,7 +18,8 @@ extension NodeShell {
         backups.dropIfUnused(isDiskFull: disk.isFull, isRunning: phase == .running, now: now)
         installation.retry()
         bootstrapIfPossible()
-        events.waits(toBootstrap: bootstrap.plan, hasSeenTerm: core.storeState == .voted, now: now)
+        events.waits(toBootstrap: bootstrap.plan, hasSeenTerm: core.storeState == .voted, peers: links.peers, now: now)
+        links.logSilentPeers(at: clock())
         if now.isMultiple(of: Self.roundsPerReport * options.housekeepingInterval) {
             outgoing.logProgress()
             installation.logProgress()

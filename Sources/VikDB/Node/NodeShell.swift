@@ -67,6 +67,7 @@ package final class NodeShell {
     var status: StatusReporter
     /// Nil for a standalone node, whose elections are a formality.
     var elections: ElectionLog?
+    var links: LinkMonitor
     var catchingUp = CatchingUp()
 
     enum Phase: Equatable {
@@ -122,6 +123,7 @@ package final class NodeShell {
         health = HealthMonitor(options)
         handover = HandoverPolicy(options)
         status = StatusReporter(board)
+        links = LinkMonitor(logger, ownAddress: identity.member.address?.description ?? "")
         if identity.isReplicated { elections = ElectionLog(logger, members: members, options: options) }
         backups = BackupService(options: options, lanes: lanes, events: events, seed: random.next())
         reads = ReadService(
@@ -197,6 +199,9 @@ package final class NodeShell {
             forwarded.abandon(at: member, &replies)
             peerRequests.abandon(at: member, &replies)
             core.setAppends(to: member, areCutOff: true)
+        case .linksChanged(let report):
+            links.update(report, at: clock())
+            status.board.update { $0.peers = links.peers }
         case .snapshotConnected(let member): outgoing.connection(to: member, isOpen: true)
         case .snapshotDisconnected(let member): outgoing.connection(to: member, isOpen: false)
         case .unknownToPeer(let hello):
@@ -449,7 +454,7 @@ package final class NodeShell {
         let state = ElectionLog.State(
             role: core.role, term: core.term, leader: core.leader, isTransferring: core.isTransferringLeadership,
             isMember: core.storeState == .entries && !core.isRemoved)
-        elections?.observe(state, isLeaderNamed: isLeaderNamed, now: now) {
+        elections?.observe(state, isLeaderNamed: isLeaderNamed, peers: links.peers, now: now) {
             if core.configuration?.member(identity.member.id)?.role != .voter {
                 return "this node is no longer a voter"
             }

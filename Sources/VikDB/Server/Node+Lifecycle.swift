@@ -40,17 +40,18 @@ extension Node {
             let peerCredentials = settings.replication?.credentials
             if let credentials = peerCredentials?.current { status.peerSecurity = PeerSecurity(credentials) }
             status.acceptsPlainPeers = settings.replication?.plainPeers != nil
+            let certificates = CertificatesInUse(api: settings.apiCredentials, peers: peerCredentials)
             let board = StatusBoard(status)
             let ended = eventLoop.makePromise(of: StorageError?.self)
             let parts = LoopParts(
                 settings: settings, own: own, identity: identity, recovered: stores.recovered, executor: executor,
-                inbox: inbox, board: board, logger: logger, whenReplaced: whenReplaced)
+                inbox: inbox, board: board, certificates: certificates, logger: logger, whenReplaced: whenReplaced)
             let loop = try wait(on: eventLoop, own) { parts.startLoop(on: eventLoop, ended) }
             let node = Node(
                 identity: identity, tokens: stores.recovered.engine.tokens, cutoffs: stores.recovered.engine.cutoffs,
                 stores: stores.identity, inbox: inbox,
                 board: board, executor: executor,
-                api: api, certificates: CertificatesInUse(api: settings.apiCredentials, peers: peerCredentials),
+                api: api, certificates: certificates,
                 nodeGroup: nodeGroup, loop: loop, ended: ended.futureResult)
             eventLoop.execute { [weak node] in loop.value.describe = { node?.text(about: $0) } }
             beforeServing()
@@ -161,6 +162,7 @@ private struct LoopParts: Sendable {
     let executor: ThreadExecutor
     let inbox: LoopInbox
     let board: StatusBoard
+    let certificates: CertificatesInUse
     let logger: Logger
     let whenReplaced: @Sendable ([HostPort]) -> Void
 
@@ -183,7 +185,7 @@ private struct LoopParts: Sendable {
             of: identity, settings, eventLoop: eventLoop, options: options, logger: logger, whenReplaced: whenReplaced)
         let loop = NodeLoop(
             eventLoop: eventLoop, inbox: inbox, shell: shell, sender: sender, board: board, ended: ended,
-            identityCheck: identityCheck, tick: settings.tickLength)
+            identityCheck: identityCheck, certificates: certificates, tick: settings.tickLength)
         inbox.connect(to: loop.drain)
         let bound = NIOLoopBound(loop, eventLoop: eventLoop)
         guard let address = own.address else {
@@ -199,12 +201,6 @@ private struct LoopParts: Sendable {
             return bound
         }.nonisolated()
     }
-}
-
-/// The certificates that the node presents to clients and peers.
-struct CertificatesInUse {
-    let api: Rotating<APICredentials>?
-    let peers: Rotating<PeerCredentials>?
 }
 
 extension PeerSecurity {

@@ -4,6 +4,8 @@ import VikWire
 /// Drives a ``NodeShell`` and its transport on one event loop: feeds inputs and ticks to the shell, and calls
 /// ``NodeShell/pump()`` once after each burst. Bound to that loop.
 final class NodeLoop: TransportDelegate, NIOScheduledCallbackHandler {
+    private static let certificateCheckInterval: TimeAmount = .seconds(1)
+
     private let eventLoop: any EventLoop
     private let inbox: LoopInbox
     let shell: NodeShell
@@ -15,6 +17,8 @@ final class NodeLoop: TransportDelegate, NIOScheduledCallbackHandler {
     private var isPumpScheduled = false
     private var publishedWireBytes: UInt64 = 0
     private var publishedPlainPeers: Set<MemberID> = []
+    private let certificates: CertificatesInUse
+    private var nextCertificateCheck: NIODeadline = .distantPast
     /// Fulfilled when the shell is closed or has failed.
     private let ended: EventLoopPromise<StorageError?>
     private var hasEnded = false
@@ -27,7 +31,8 @@ final class NodeLoop: TransportDelegate, NIOScheduledCallbackHandler {
 
     init(
         eventLoop: any EventLoop, inbox: LoopInbox, shell: NodeShell, sender: TransportSender, board: StatusBoard,
-        ended: EventLoopPromise<StorageError?>, identityCheck: IdentityCheck?, tick: TimeAmount
+        ended: EventLoopPromise<StorageError?>, identityCheck: IdentityCheck?, certificates: CertificatesInUse,
+        tick: TimeAmount
     ) {
         ticks = TickSchedule(length: tick, at: eventLoop.now)
         self.eventLoop = eventLoop
@@ -37,12 +42,15 @@ final class NodeLoop: TransportDelegate, NIOScheduledCallbackHandler {
         self.board = board
         self.ended = ended
         self.identityCheck = identityCheck
+        self.certificates = certificates
     }
 
     func start() {
         board.ticked()
         ticks.restart(at: eventLoop.now, ticks: 1)
         setTimer()
+        reportLinks()
+        publishWarnings()
         pump()
     }
 
@@ -60,9 +68,11 @@ final class NodeLoop: TransportDelegate, NIOScheduledCallbackHandler {
         sender.transport?.endUntrustedConnections()
         for _ in 0..<ticks.remaining { shell.handle(.tick) }
         ticks.restart(at: eventLoop.now, ticks: 1)
+        reportLinks()
         pump()
         descriptions.removeAll()
         publishPlainPeers()
+        publishWarnings()
         ticks.restart(at: eventLoop.now, ticks: shell.ticksUntilDue)
         setTimer()
         // Comes last, because a tick that hangs must not count.
@@ -121,6 +131,17 @@ final class NodeLoop: TransportDelegate, NIOScheduledCallbackHandler {
         guard plainPeers != publishedPlainPeers else { return }
         publishedPlainPeers = plainPeers
         board.update { $0.plainPeers = plainPeers }
+    }
+
+    private func reportLinks() {
+        if let links = sender.transport?.takeLinkChanges() { shell.handle(.linksChanged(links)) }
+    }
+
+    private func publishWarnings() {
+        guard eventLoop.now >= nextCertificateCheck else { return }
+        nextCertificateCheck = eventLoop.now + Self.certificateCheckInterval
+        let warnings = certificates.warnings(at: Int(clamping: WallClock.now.seconds))
+        board.update { $0.warnings = warnings }
     }
 
     /// Responds to all pending requests, and accepts no new ones.

@@ -62,7 +62,8 @@ extension MemberIdentity {
         }
         if hello.clusterID != clusterID, hello.clusterID != .zero, clusterID != .zero {
             return HelloRejection(
-                cause: "\(who) belongs to another cluster", isOfOtherCluster: dialled == nil && hello.peer == id)
+                cause: "\(who) belongs to another cluster", fault: .otherCluster,
+                isOfOtherCluster: dialled == nil && hello.peer == id)
         }
         if !isPeer(hello.member) {
             return HelloRejection(
@@ -108,6 +109,7 @@ extension MemberIdentity {
 package struct HelloRejection {
     /// The same text for the same cause.
     let cause: String
+    var fault: LinkFault = .rejected
     /// The sender belongs to another cluster. The reply says so, so that both sides log the reason.
     package var isOfOtherCluster = false
     /// The sender belongs to this cluster but is no longer a member, perhaps without knowing it. The reply says so.

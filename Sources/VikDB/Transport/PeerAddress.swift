@@ -91,9 +91,7 @@ package final class PeerAddress {
                     dialled(.success(socket))
                 case .failure(let error):
                     // The first address is the most likely one, so its error is the one to report.
-                    self.dial(
-                        addresses.dropFirst(), failure: failure ?? CloseReason(cause: errorText(of: error)),
-                        dialled)
+                    self.dial(addresses.dropFirst(), failure: failure ?? .failed(toConnect: error), dialled)
                 }
             }
     }

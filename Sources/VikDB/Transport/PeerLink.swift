@@ -28,6 +28,8 @@ final class PeerLink: PeerConnectionOwner {
     private var retryDelay: RetryDelay
     /// The last logged reason why the peer cannot be reached. Each is logged once.
     private var trouble: String?
+    /// Why the last connection or attempt failed; nil before the first failure.
+    private var lastFailure: CloseReason?
     /// Until then, or the first connection, it is normal that the peer cannot be reached.
     private var quietUntil: NIODeadline
 
@@ -76,6 +78,11 @@ final class PeerLink: PeerConnectionOwner {
         timer.cancel()
         dial()
     }
+
+    var linkState: LinkState { open != nil ? .up : lastFailure?.linkState ?? .unexplained }
+
+    /// The peer's reply to the handshake, while the connection is open.
+    var peer: Hello? { open?.peer }
 
     /// Whether the peer is connected without encryption.
     var isPlain: Bool { open.map { !$0.isEncrypted } ?? false }
@@ -178,6 +185,8 @@ final class PeerLink: PeerConnectionOwner {
         let wasTurnedAway = ending == .unknownToPeer || ending == .storeRejected
         // Failures at a second address are not logged, because the two causes would alternate.
         if wasOpen || target === configured {
+            lastFailure = ending
+            transport.noteLinkChange()
             // A rejection has already been logged where it was decided.
             if wasUnreachable, .now() < quietUntil {
                 logger.debug("the peer is not up yet: \(ending)")
@@ -215,7 +224,7 @@ final class PeerLink: PeerConnectionOwner {
         let hello = try Hello(from: frame)
         if let rejection = transport.rejection(of: hello, dialled: (member, channel)) {
             if rejection.isByStrangers { transport.delegate.transportIsUnknown(to: hello) }
-            return connection.end(CloseReason(cause: rejection.cause))
+            return connection.end(CloseReason(cause: rejection.cause, fault: rejection.fault))
         }
         if hello.isStoreRejected {
             connection.end(.storeRejected)
@@ -231,7 +240,8 @@ final class PeerLink: PeerConnectionOwner {
         openedAt = .now()
         trouble = nil
         quietUntil = .distantPast
-        logger.info("connected to the peer", metadata: ["label": "\(hello.nodeName)"])
+        transport.noteLinkChange()
+        logger.debug("the peer has accepted the connection", metadata: ["label": "\(hello.nodeName)"])
         transport.delegate.transportConnected(hello, channel, acknowledged: acknowledged)
     }
 

@@ -43,6 +43,8 @@ final class PeerListener: PeerConnectionOwner {
     private var strangerTurns = Turns(interval: TransportOptions.strangersTurn)
     /// Established connections. Each peer and channel may have one from the store on record and one from another store.
     private var accepted: [Key: PeerConnection] = [:]
+    /// Peers whose last established connection stopped passing packets.
+    private var timedOut: Set<MemberID> = []
     /// Whether the current read brought a message.
     private var hasMessages = false
     /// Logged rejections, so that each cause is logged once for each host.
@@ -89,6 +91,7 @@ final class PeerListener: PeerConnectionOwner {
         for (key, connection) in accepted where !isPeer(key.member) {
             connection.end(.notPeer)
         }
+        timedOut = timedOut.filter(isPeer)
     }
 
     /// Ends the connections that a member has dialled.
@@ -106,12 +109,20 @@ final class PeerListener: PeerConnectionOwner {
     /// Members that have dialled without encryption.
     var plainMembers: [MemberID] { accepted.filter { !$0.value.isEncrypted }.map(\.key.member) }
 
-    /// The address that a connected peer announces. The store on record takes precedence.
-    func announcedAddress(of member: MemberID) -> String? {
+    /// Whether the member has both of its permanent connections to this node. Only the dialler learns why an attempt
+    /// fails.
+    func linkState(from member: MemberID) -> LinkState {
+        let channels = accepted.keys.filter { $0.member == member }.map(\.channel)
+        if channels.contains(.control), channels.contains(.bulk) { return .up }
+        return timedOut.contains(member) ? CloseReason.unacknowledged.linkState : .unexplained
+    }
+
+    /// What a connected peer announces. The store on record takes precedence.
+    func hello(of member: MemberID) -> Hello? {
         for isOnRecord in [true, false] {
             for channel in PeerChannel.allCases {
                 let key = Key(member: member, channel: channel, isOnRecord: isOnRecord)
-                if let peer = accepted[key]?.peer { return peer.address }
+                if let peer = accepted[key]?.peer { return peer }
             }
         }
         return nil
@@ -197,6 +208,8 @@ final class PeerListener: PeerConnectionOwner {
             let key = Key(member: peer.member, channel: peer.channel, isOnRecord: isOnRecord)
             if accepted[key] === connection { accepted[key] = nil }
         }
+        if ending == .unacknowledged { timedOut.insert(peer.member) }
+        transport.noteLinkChange()
         // The read that broke the protocol may have brought valid messages first.
         if hasMessages { transport.tellDelegateLater { [self] _ in connectionReadComplete(connection) } }
         logger.log(
@@ -243,6 +256,8 @@ final class PeerListener: PeerConnectionOwner {
         let older = driven.compactMap { accepted.removeValue(forKey: $0) }
         accepted[key] = connection
         for connection in older { connection.end(.replaced) }
+        timedOut.remove(hello.member)
+        transport.noteLinkChange()
         if isOnRecord { transport.keepLinks(toStoreOf: hello) }
         send(reply, on: connection)
         transport.redial(to: hello.member)

@@ -73,6 +73,8 @@ package final class PeerTransport {
     private var isClosed = false
     /// The credentials' replacement count when the connections were last checked.
     private var replacements = 0
+    /// Whether anything has happened to a connection since ``takeLinkChanges()``.
+    private var haveLinksChanged: Bool = false
 
     /// - Parameters:
     ///   - address: where to listen.
@@ -181,6 +183,7 @@ package final class PeerTransport {
             if former[member]?.snapshot != nil { openSnapshotConnection(to: member) }
         }
         listener.endConnections { links[$0] != nil }
+        noteLinkChange()
         startLinks()
     }
 
@@ -258,6 +261,19 @@ package final class PeerTransport {
         return Set(dialled + listener.plainMembers)
     }
 
+    /// The links with every peer, ordered by address; nil if nothing has happened to them since the last call.
+    package func takeLinkChanges() -> [PeerLinks]? {
+        guard haveLinksChanged else { return nil }
+        haveLinksChanged = false
+        return links.map { member, link in
+            let control = link.control.linkState
+            return PeerLinks(
+                member: member, address: link.peer.address.description,
+                nodeName: (link.control.peer ?? listener.hello(of: member))?.nodeName,
+                outgoing: control == .up ? link.bulk.linkState : control, incoming: listener.linkState(from: member))
+        }.sorted { $0.address < $1.address }
+    }
+
     /// Ends all connections. The delegate gets no further calls.
     package func close() -> EventLoopFuture<Void> {
         isClosed = true
@@ -271,6 +287,10 @@ package final class PeerTransport {
     }
 
     // MARK: For links and listener
+
+    func noteLinkChange() {
+        haveLinksChanged = true
+    }
 
     func hello(to peer: MemberID, on channel: PeerChannel) -> Hello {
         identity.hello(to: peer, on: channel, delegate.localHello(to: peer))
@@ -296,7 +316,7 @@ package final class PeerTransport {
     /// The peer may have moved since the configuration in this node's log. A leader would correct the log, but there
     /// may be none without this node's vote, which it can only send on connections that it dials.
     func announcedAddress(of member: MemberID) -> PeerAddress? {
-        guard let link = links[member], let announced = listener.announcedAddress(of: member),
+        guard let link = links[member], let announced = listener.hello(of: member)?.address,
             !HostPort.areSame(announced, link.peer.address.description), let address = try? HostPort.parse(announced)
         else { return nil }
         if let known = link.announced, known.address == address { return known }

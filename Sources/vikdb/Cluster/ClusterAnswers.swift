@@ -44,6 +44,7 @@ struct ClusterAnswer: Decodable {
     let members: [Member]?
     let peerSecurity: String?
     let trouble: String?
+    let warnings: [String]?
     let history: HistoryStatus?
 }
 
@@ -66,6 +67,11 @@ extension ClusterAnswer {
             return Terminal.red(Self.unknown)
         }
         return "follower"
+    }
+
+    /// Whether the member is known to run, because it leads or the leader has heard from it recently.
+    func isRunning(_ member: Member) -> Bool {
+        member.leads || member.lastContactMs.map { $0 < Self.silenceMs } == true
     }
 
     /// How many entries the member is behind. A new leader assumes it has none until the member reports its position.

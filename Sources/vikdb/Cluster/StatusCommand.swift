@@ -11,6 +11,9 @@ struct StatusCommand: RemoteCommand {
             LAG is the number of log entries a member is behind. HEARD is the time since the leader last heard from \
             it. Both come from the leader, so they are unknown when there is none.
 
+            Standard error names nodes that cannot reach each other, with the likely cause, and certificates that \
+            expire within 30 days.
+
             The exit status is 4 if there is no leader. With -output json, the command prints the node's response to \
             GET /cluster/status, and succeeds even without a leader.
             """)
@@ -27,6 +30,7 @@ struct StatusCommand: RemoteCommand {
         let status = try await db.clusterStatus()
         guard status.replication, let members = status.members else {
             try StandardOutput.write(line: "standalone node, not part of a cluster")
+            for warning in status.warnings ?? [] { StandardError.warn("status", warning) }
             if let history = try? await HistoryCapacity.status(db) { try StandardOutput.write(line: history.text) }
             return try await printArchive(db)
         }
@@ -44,8 +48,14 @@ struct StatusCommand: RemoteCommand {
         if let history = status.history { try StandardOutput.write(line: history.text) }
         try await printArchive(db)
         if let trouble = status.trouble { StandardError.write(line: "vikdb status: \(LogText.escaped(trouble))") }
+        let survey = await LinkSurvey.take(db)
+        for sentence in survey.warnings + survey.problems { StandardError.warn("status", sentence) }
         guard members.contains(where: \.leads) else {
-            throw CommandFailure("the cluster has no leader", status: ClusterStatus.unavailable)
+            let isLocal = survey.mayHaveLeader && !members.isEmpty
+            let sentence =
+                isLocal
+                ? "this node knows no leader, but others may: add them to -endpoints" : "the cluster has no leader"
+            throw CommandFailure(sentence, status: ClusterStatus.unavailable)
         }
     }
 
@@ -62,51 +72,5 @@ struct StatusCommand: RemoteCommand {
         let overdue = archive.fullBackupOverdue.components.seconds
         let warning = overdue == 0 ? "" : "; the next was due \(overdue) s ago"
         try StandardOutput.write(line: "its newest full backup is \(age) s old\(warning)")
-    }
-}
-
-/// `vikdb health`: checks whether nodes are ready for clients.
-struct HealthCommand: RemoteCommand {
-    static let configuration = CommandConfiguration(
-        commandName: "health", abstract: "Checks whether each endpoint is ready for clients.",
-        discussion: """
-            The exit status is 0 if all -endpoints are ready, and 4 otherwise. Each is checked once, unless -timeout \
-            gives it time to become ready.
-            """)
-
-    @OptionGroup var cluster: ClusterFlags
-
-    private static let pollInterval: Duration = .milliseconds(200)
-
-    func run(_ db: VikClient) async throws {
-        var areAllReady = true
-        let deadline = ContinuousClock.now + (cluster.timeout ?? .zero)
-        for (target, node) in try cluster.clientOfEach() {
-            var health = await Self.health(of: node)
-            while !health.isReady, .now < deadline {
-                try await Task.sleep(for: Self.pollInterval)
-                health = await Self.health(of: node)
-            }
-            if health.isReady {
-                try StandardOutput.write(line: "\(target) ready")
-            } else {
-                areAllReady = false
-                try StandardOutput.write(line: "\(target) \(Terminal.red("not ready")): \(health.text)")
-            }
-        }
-        if !areAllReady { throw CommandFailure("", status: ClusterStatus.unavailable) }
-    }
-
-    /// Whether the node is ready and, if not, which checks fail.
-    private static func health(of node: VikClient) async -> (isReady: Bool, text: String) {
-        do {
-            let response = try await node.response(to: APIRequest(.get, "/readyz"))
-            let lines = String(buffer: response.body).split(separator: "\n")
-            let mark = "failed "
-            let failed = lines.filter { $0.hasPrefix(mark) }.map { LogText.escaped(String($0.dropFirst(mark.count))) }
-            return (response.status == 200, failed.joined(separator: "; "))
-        } catch {
-            return (false, (error as? VikError)?.message ?? "\(error)")
-        }
     }
 }

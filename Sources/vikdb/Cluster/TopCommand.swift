@@ -109,7 +109,7 @@ struct TopCommand: RemoteCommand {
         since earlier: MetricsSample?
     ) -> [String] {
         let known = [status.name(of: member), status.role(of: member), status.lag(of: member)]
-        guard let now else { return known + [Terminal.red("not responding")] }
+        guard let now else { return known + [Terminal.red(status.isRunning(member) ? "no metrics" : "not responding")] }
         func rate(_ metric: String) -> String {
             earlier.flatMap { now.rate(of: metric + "_count", since: $0) }.map { "\(Int($0.rounded()))" } ?? ""
         }

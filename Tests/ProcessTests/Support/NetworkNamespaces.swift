@@ -72,6 +72,25 @@ final class NetworkNamespaces: Sendable {
         try ip("-n \(name(number)) neigh delete \(other) dev eth0")
     }
 
+    /// Makes the firewall of machine `number` drop what machine `other` sends to `port`.
+    ///
+    /// - Parameter sparesEstablished: whether open connections keep working, as with most firewalls.
+    func block(port: Int, of number: Int, from other: Int, sparesEstablished: Bool = false) throws {
+        let exception = sparesEstablished ? "ct state established accept;" : ""
+        let rules = "\(exception) ip saddr \(address(other)) tcp dport \(port) drop;"
+        try nft("table inet firewall { chain input { type filter hook input priority 0; \(rules) }; }", on: number)
+    }
+
+    func openFirewall(of number: Int) throws { try nft("flush ruleset", on: number) }
+
+    private func nft(_ command: String, on number: Int) throws {
+        guard let program = ["/usr/sbin/nft", "/sbin/nft"].first(where: { access($0, X_OK) == 0 }) else {
+            throw TimedOut(description: "the program nft is missing (Debian's package nftables)")
+        }
+        let run = try Finished(try Self.ipProgram(), ["netns", "exec", name(number), program, command])
+        guard run.exit == .code(0) else { throw TimedOut(description: "nft \(command): \(run.errors)") }
+    }
+
     /// Makes the machine's kernel drop dead connections before any node timeout, as an operator might configure it.
     func makeImpatient(_ number: Int) throws {
         let run = try Finished(

@@ -91,8 +91,10 @@ package struct Bootstrap {
 
     /// What blocks the bootstrap, and what an operator can do about it; nil if nothing does.
     ///
-    /// - Parameter hasSeenTerm: whether this node's own store has seen a term.
-    package func obstacle(hasSeenTerm: Bool) -> String? {
+    /// - Parameters:
+    ///   - hasSeenTerm: whether this node's own store has seen a term.
+    ///   - peers: the links, which explain why a founder has not responded.
+    package func obstacle(hasSeenTerm: Bool, peers: [PeerStatus] = []) -> String? {
         guard !founders.isEmpty else { return nil }
         if let doubledName {
             return "two members of -cluster have the -node-id \(doubledName): rename one of them"
@@ -114,8 +116,11 @@ package struct Bootstrap {
                 + "cluster, remove this node from the old one or stop its remaining members, then restart"
         }
         if !missing.isEmpty {
-            let advice = hasListened && hasMajority ? " (or start with -bootstrap-without host:port)" : ""
-            return "first start: waiting for \(missing.joined(separator: ", "))\(advice)"
+            let founders = missing.map { address in
+                let diagnosis = peers.first { $0.id == .founder(address: address) }?.outgoingDiagnosis
+                return diagnosis.map { "\(address) (\($0))" } ?? address
+            }
+            return "first start: waiting for \(founders.joined(separator: ", "))"
         }
         if isAlone, !hasListened { return "first start: listening for members of a cluster that already has data" }
         let voted = hasSeenTerm || isRecorded ? [] : votedMembers

@@ -55,15 +55,18 @@ struct ElectionLog {
 
     /// - Parameters:
     ///   - isLeaderNamed: whether the leader's name is known. Until then it is not logged.
+    ///   - peers: the links, which may be the reason why this node knows no leader.
     ///   - whyNotLeading: why this node would step down of its own accord.
-    mutating func observe(_ state: State, isLeaderNamed: Bool, now: NodeInstant, whyNotLeading: () -> String) {
+    mutating func observe(
+        _ state: State, isLeaderNamed: Bool, peers: [PeerStatus], now: NodeInstant, whyNotLeading: () -> String
+    ) {
         observedAt = now
         if state != last {
             if last.role == .leader, state.role != .leader { steppedDown(state, whyNotLeading) }
             if state.role != last.role || state.term != last.term { noteRole(state) }
             last = state
         }
-        guard let leader = state.leader else { return noteVacancy(state, now: now) }
+        guard let leader = state.leader else { return noteVacancy(state, peers, now: now) }
         leaderlessSince = nil
         campaigns = 0
         guard isLeaderNamed, isVacancyLogged || followed?.leader != leader || followed?.term != state.term else {
@@ -76,13 +79,21 @@ struct ElectionLog {
     }
 
     /// Also for a node that does not campaign: a learner, or one that is not connected to a majority.
-    private mutating func noteVacancy(_ state: State, now: NodeInstant) {
+    private mutating func noteVacancy(_ state: State, _ peers: [PeerStatus], now: NodeInstant) {
         leaderlessSince = state.isMember ? leaderlessSince ?? now : nil
         guard let since = leaderlessSince, now - since >= patience, reminder.isDue("", at: now) else { return }
         isVacancyLogged = true
+        var metadata: Logger.Metadata = ["term": "\(state.term)", "seconds": "\((now - since).seconds)"]
+        let cutOff = peers.filter { !$0.isConnected && !$0.isStopped }
+        guard !cutOff.isEmpty else {
+            return logger.warning(
+                "no leader has been elected: check that a majority of the voters is running and connected",
+                metadata: metadata)
+        }
+        metadata["peers"] = "\(cutOff.map(\.address).joined(separator: ","))"
         logger.warning(
-            "no leader has been elected: check that a majority of the voters is running and connected",
-            metadata: ["term": "\(state.term)", "seconds": "\((now - since).seconds)"])
+            "no leader is known here, but peers behind broken links may have one: vikdb status shows the links",
+            metadata: metadata)
     }
 
     private func steppedDown(_ state: State, _ whyNotLeading: () -> String) {

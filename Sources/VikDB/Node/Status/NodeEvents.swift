@@ -101,10 +101,10 @@ final class NodeEvents {
     }
 
     /// Logs what the first start waits for, which may last forever; nil once it is over.
-    func waits(toBootstrap bootstrap: Bootstrap?, hasSeenTerm: Bool, now: NodeInstant) {
+    func waits(toBootstrap bootstrap: Bootstrap?, hasSeenTerm: Bool, peers: [PeerStatus], now: NodeInstant) {
         let duplicate = bootstrap?.doubledName
         let member = bootstrap?.memberWithEntries?.nodeName
-        let obstacle = bootstrap?.obstacle(hasSeenTerm: hasSeenTerm)
+        let obstacle = bootstrap?.obstacle(hasSeenTerm: hasSeenTerm, peers: peers)
         if duplicate == nil, member == nil, obstacle != nil {
             // Most founders respond within seconds, so check only occasionally.
             guard now.isMultiple(of: 5 * options.housekeepingInterval) else { return }

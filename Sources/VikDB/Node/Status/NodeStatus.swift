@@ -171,6 +171,12 @@ package struct NodeStatus: Sendable, Equatable {
     package var acceptsPlainPeers = false
     /// Peers that are connected without encryption, although this node would encrypt.
     package var plainPeers: Set<MemberID> = []
+    /// The links with each peer, even before the first election; nil without a transport.
+    package var peers: [PeerStatus]?
+    /// What will stop the node from serving unless somebody acts, such as a certificate that expires soon.
+    package var warnings: [String] = []
+    /// Lets clients without a token know whether they may read the cluster's status; nil for a standalone node.
+    package var tokenMode: TokenMode?
     /// When the node's loop last ticked, on ``MonotonicClock``; nil if no loop drives the node, as in the simulator.
     package var tickedAt: MonotonicInstant?
 

@@ -6,6 +6,7 @@ extension Response {
         .json(capacity: 384) { json in
             json.field("replication", status.isReplicated)
             if status.isReplicated { json.writeReplication(of: status) } else { json.field("mode", "single-node") }
+            json.writeWarnings(of: status)
         }
     }
 
@@ -37,6 +38,10 @@ extension Response {
 }
 
 extension JSONWriter {
+    mutating func writeWarnings(of status: NodeStatus) {
+        if !status.warnings.isEmpty { field("warnings", strings: status.warnings) }
+    }
+
     fileprivate mutating func writeReplication(of status: NodeStatus) {
         field("is_leader", status.role == .leader)
         if status.isStale { field("stale", true) }
@@ -54,12 +59,33 @@ extension JSONWriter {
         writeHistory(of: status)
         field("level", status.level.rawValue)
         writeMembers(status.members)
+        if let peers = status.peers {
+            field("member_id", status.memberID.description)
+            writePeers(peers)
+        }
         field("peer_security", status.peerSecurity.rawValue)
         if !status.plainPeers.isEmpty {
             let plainPeers = status.members.filter { status.plainPeers.contains($0.id) }
             field("plain_peers", strings: plainPeers.map(\.nodeName))
         }
         field("trouble", ifPresent: status.complaint)
+    }
+
+    private mutating func writePeers(_ peers: [PeerStatus]) {
+        objects("peers", peers) { json, peer in
+            json.field("node_id", peer.nodeName)
+            json.field("member_id", peer.id.description)
+            json.field("address", peer.address)
+            json.object("outgoing") { $0.write(peer.outgoing, diagnosis: peer.outgoingDiagnosis) }
+            json.object("incoming") { $0.write(peer.incoming, diagnosis: peer.incomingDiagnosis) }
+        }
+    }
+
+    private mutating func write(_ link: PeerStatus.Link, diagnosis: String?) {
+        field("connected", link.isUp)
+        field("since_ms", link.age.wholeMilliseconds)
+        field("cause", ifPresent: link.state.fault?.rawValue)
+        field("diagnosis", ifPresent: diagnosis)
     }
 
     fileprivate mutating func writeMembers(_ members: [MemberStatus]) {

@@ -71,6 +71,8 @@ extension Response {
             // etcd's clients and probes expect this field, as a string.
             json.field("health", isHealthy ? "true" : "false")
             json.field("error", ifPresent: error)
+            json.field("token_mode", ifPresent: status.tokenMode?.name)
+            json.writeWarnings(of: status)
         }
     }
 

@@ -58,6 +58,7 @@ struct MetricsText {
             "vikdb_clock_standstill_seconds_total",
             "Time not counted against leases and TTLs because this leader could not accept renewals.",
             metrics.clockStandstill)
+        links(status)
         counter("vikdb_peer_sent_bytes_total", "Bytes sent to other nodes.", counters.wireBytes)
         counter(
             "vikdb_peer_violations_total", "Invalid messages from members, whose connections were closed; should be 0.",
@@ -209,6 +210,21 @@ struct MetricsText {
         }
         gauges("vikdb_follower_is_voter", "Whether a follower is a voter.", followers) {
             $0.role == .voter ? "1" : "0"
+        }
+    }
+
+    private mutating func links(_ status: NodeStatus) {
+        guard let peers = status.peers, !peers.isEmpty else { return }
+        let name = "vikdb_peer_connected"
+        header(
+            name, "Whether this node can send to a peer (outgoing), and the peer to it (incoming).", "gauge")
+        for peer in peers {
+            // Announced names need not be unique, so a peer goes by its address until the log names it.
+            let listed = status.members.first { $0.id == peer.id && !$0.nodeName.isEmpty }
+            let label = escaped(listed?.nodeName ?? peer.address)
+            for (direction, link) in [("outgoing", peer.outgoing), ("incoming", peer.incoming)] {
+                text += "\(name){node_id=\"\(label)\",direction=\"\(direction)\"} \(link.isUp ? 1 : 0)\n"
+            }
         }
     }
 

@@ -1,0 +1,31 @@
+"""Checks what the page says when one direction between two nodes is broken."""
+import os
+import secrets
+
+
+def shows_a_broken_link(page, cluster, images):
+    """Stops the cluster's nodes, and starts them with secrets that make node2 reject only node3.
+
+    A node proves the first line of its file, and accepts any line.
+    """
+    common, other = secrets.token_hex(32), secrets.token_hex(32)
+    files = [f"{cluster.directory}/{node.label}.secret" for node in cluster.nodes]
+
+    def write(file, *lines):
+        with open(os.open(file, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "w") as output:
+            print(*lines, sep="\n", file=output)
+
+    for node, file, lines in zip(cluster.nodes, files, [(common, other), (common,), (other, common)], strict=True):
+        node.stop(kill=True)
+        write(file, *lines)
+    for node, file in zip(cluster.nodes, files, strict=True):
+        node.start(cluster.nodes, [*cluster.flags, "-cluster-secret-file", file])
+    cluster.wait_for_leader()
+
+    failure = f"node3 cannot reach node2 at 127.0.0.1:{cluster.nodes[1].replication}"
+    # node2 cannot fetch the status of node3, which is running nevertheless.
+    for node, diagnosis in zip(cluster.nodes, ["wrong secret", "the other direction works"], strict=False):
+        page.browser.open(f"http://127.0.0.1:{node.api}/ui")
+        page.wait("#verdict h2", f"{failure} ({diagnosis}")
+        page.wait("#verdict", "losing node1 would stop the cluster")
+        page.browser.screenshot(f"{images}/broken-link.png")

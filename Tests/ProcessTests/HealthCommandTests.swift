@@ -1,0 +1,107 @@
+import Glibc
+import Testing
+import VikTestSupport
+
+extension ProcessTests {
+    /// The warnings of `vikdb health` and `vikdb status`, and what they mean for the exit status.
+    @Suite struct HealthCommandTests {
+        private static let wrongSecret = "(wrong secret; give all nodes the same -cluster-secret-file)"
+
+        /// Starts each node with its own secret file. A node proves the first secret, and accepts any.
+        private static func start(_ cluster: ClusterProcess, withSecrets secrets: [[Int]]) throws {
+            let lines = try (0..<2).map { _ in try Finished(Program.vikdb, ["secret"]).output }
+            for (node, numbers) in zip(cluster.nodes, secrets) {
+                let file = node.directory + ".secret"
+                TextFile.write(numbers.map { lines[$0] }.joined(), to: file)
+                chmod(file, 0o600)
+                try node.start(adding: ["-cluster-secret-file", file])
+            }
+        }
+
+        private static func address(_ number: Int, in cluster: ClusterProcess) -> Substring {
+            cluster.replicationAddresses.split(separator: ",")[number]
+        }
+
+        @Test func brokenLinkFailsOnlyTheCheckThatRequiresLinks() throws {
+            let cluster = ClusterProcess()
+            defer { extendLifetime(cluster) }
+            try Self.start(cluster, withSecrets: [[0, 1], [0], [1, 0]])
+            let first = [cluster.nodes[0]]
+            let warning =
+                "vikdb health: node3 cannot reach node2 at \(Self.address(1, in: cluster)) \(Self.wrongSecret). "
+                + "Losing node1 would stop the cluster.\n"
+            try poll(for: "a ready node with a warning") {
+                try Finished.wait(for: warning, from: ["health"], at: first).exit == .code(0) ? () : nil
+            }
+            #expect(try Finished.wait(for: warning, from: ["health", "-links"], at: first).exit == .code(4))
+        }
+
+        @Test func wrongSecretIsNamedBeforeTheFirstElection() throws {
+            let cluster = ClusterProcess()
+            defer { extendLifetime(cluster) }
+            try Self.start(cluster, withSecrets: [[0], [0], [1]])
+            let address = Self.address(2, in: cluster)
+            let warning = "vikdb health: node1 and node2 cannot reach \(address) \(Self.wrongSecret).\n"
+            let health = try Finished.wait(for: warning, from: ["health"], at: [cluster.nodes[0]])
+            #expect(health.exit == .code(4))
+            #expect(health.output.contains("waiting for \(address) \(Self.wrongSecret);"), "\(health.output)")
+        }
+
+        @Test func linksNeedATokenButReadinessDoesNot() throws {
+            let secured = try SecuredCluster()
+            defer { extendLifetime(secured) }
+            let nodes = Array(secured.cluster.nodes.prefix(2))
+            let root = ["-token-file", secured.rootTokenFile]
+            try poll(for: "enforced tokens") {
+                try Finished(["token", "mode", "enforce"] + root, at: nodes).exit == .code(0) ? () : nil
+            }
+            for node in nodes {
+                try poll(for: "\(node.nodeName) enforcing tokens") {
+                    try node.client().request("GET", "/health").text.contains(#""token_mode":"enforce""#) ? () : nil
+                }
+            }
+            secured.cluster.nodes[2].kill()
+            let warning =
+                "vikdb health: node3 is down or cut off: node1 and node2 cannot reach it at "
+                + "\(Self.address(2, in: secured.cluster)) (refused; start it, or check the address). "
+                + "Losing node1 or node2 would stop the cluster.\n"
+            try Finished.wait(for: warning, from: ["health"] + root, at: nodes)
+
+            let plain = try Finished(["health", "-timeout", "50s"], at: nodes)
+            #expect(plain.exit == .code(0) && plain.errors == "", "\(plain.errors)")
+            let links = try Finished(["health", "-links", "-timeout", "50s"], at: [nodes[0]])
+            #expect(links.exit == .code(5) && links.errors.contains("cannot check the links"), "\(links.errors)")
+            // Only the check of the links was denied.
+            let token = TextFile.read(secured.rootTokenFile).filter { !$0.isNewline }
+            for (node, count) in zip(nodes, [1, 0]) {
+                let metrics = try node.client().request(
+                    "GET", "/metrics", headers: ["Authorization: Bearer \(token)"])
+                #expect(metrics.text.contains(#"{reason="unauthorized",action="rejected"} \#(count)\#n"#))
+            }
+        }
+
+        @Test func httpsNodeIsExplainedAndItsExpiryAnnounced() throws {
+            let directory = TemporaryDirectory()
+            defer { extendLifetime(directory) }
+            let certs = directory.path + "/certs"
+            try #require(
+                try Finished(Program.vikdb, ["certs", "-dir", certs, "-days", "2", "127.0.0.1"]).exit == .code(0))
+            let node = NodeProcess(
+                nodeName: "node", apiPort: Ports.take(), directory: directory.path + "/node",
+                flags: ["-tls-cert-file", "\(certs)/127.0.0.1.pem", "-tls-key-file", "\(certs)/127.0.0.1.key"])
+            try node.start()
+            defer { node.kill() }
+            let url = "https://127.0.0.1:\(node.apiPort)"
+            for command in ["health", "status"] {
+                let run = try Finished(
+                    Program.vikdb, [command, "-endpoints", url, "-tls-ca-file", "\(certs)/ca.pem", "-timeout", "50s"])
+                #expect(run.exit == .code(0))
+                #expect(run.errors.contains("the certificate of -tls-cert-file expires soon"), "\(run.errors)")
+            }
+            let plain = try Finished(["health"], at: [node])
+            #expect(plain.exit == .code(4))
+            #expect(
+                plain.output.contains("not ready: this port speaks HTTPS: use -endpoints \(url)"), "\(plain.output)")
+        }
+    }
+}

@@ -78,14 +78,20 @@ let package = Package(
             name: "VikClient", dependencies: [nioCore, nioPosix, nioSSL, nioHTTP1, logging],
             // In other packages it meets newer dependencies, which may deprecate or move what it uses.
             swiftSettings: language + (isPinned ? warnings : [])),
+        .target(
+            name: "VikCommandLine", dependencies: ["VikClient", "VikDB", "VikWire", nioPosix, arguments],
+            swiftSettings: strict),
         .executableTarget(
             name: "VikDBMain",
-            dependencies: ["CVikLinux", "VikClient", "VikDB", "VikWire", nioCore, nioPosix, logging, arguments],
+            dependencies: [
+                "CVikLinux", "VikClient", "VikCommandLine", "VikDB", "VikWire", nioCore, nioPosix, logging, arguments,
+            ],
             path: "Sources/vikdb", swiftSettings: strict),
         .executableTarget(
             name: "VikBench",
             dependencies: [
-                "VikClient", "VikDB", "VikWire", nioCore, nioPosix, nioSSL, nioHTTP1, logging, arguments, histogram,
+                "VikClient", "VikCommandLine", "VikDB", "VikWire", nioCore, nioPosix, nioSSL, nioHTTP1, logging,
+                arguments, histogram,
             ],
             path: "Sources/vikbench", swiftSettings: strict),
         .target(

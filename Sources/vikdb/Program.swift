@@ -1,12 +1,14 @@
 import ArgumentParser
 import Glibc
 import Synchronization
+// Nearly every file of this program declares flags.
+@_exported import VikCommandLine
 import VikDB
 
 /// The `vikdb` program: runs a node, or the command named by its first argument.
 @main
 enum Program {
-    static let version = "0.7.0"
+    static let version: String = Release.version
 
     static func main() {
         fillStandardStreams()

@@ -36,7 +36,7 @@ extension FlagValues {
     // MARK: Sizes
 
     /// Parses a size such as `4096`, `100MiB` or `1.5GB`. The result is in bytes, and in `range`.
-    static func size(_ range: ClosedRange<Int>) -> @Sendable (String) throws -> Int {
+    package static func size(_ range: ClosedRange<Int>) -> @Sendable (String) throws -> Int {
         { text in
             let (number, unit) = split(text)
             let name = unit.isEmpty ? "b" : unit.lowercased()
@@ -53,7 +53,7 @@ extension FlagValues {
         }
     }
 
-    static func text(ofSize bytes: some BinaryInteger) -> String { text(of: UInt64(bytes), in: binaryUnits) }
+    package static func text(ofSize bytes: some BinaryInteger) -> String { text(of: UInt64(bytes), in: binaryUnits) }
 
     // MARK: Times
 
@@ -76,7 +76,7 @@ extension FlagValues {
         return .milliseconds(total)
     }
 
-    static func text(ofTime time: Duration) -> String { text(of: time.wholeMilliseconds, in: timeUnits) }
+    package static func text(ofTime time: Duration) -> String { text(of: time.wholeMilliseconds, in: timeUnits) }
 
     private static func expectation(_ range: ClosedRange<Duration>, bareUnit: String) -> String {
         "expected a time from \(text(ofTime: range.lowerBound)) to \(text(ofTime: range.upperBound)), "
@@ -85,11 +85,11 @@ extension FlagValues {
     }
 
     /// The TTLs that a cluster accepts.
-    static let lifetimes: ClosedRange<Duration> =
+    package static let lifetimes: ClosedRange<Duration> =
         .seconds(WireLimits.lifetimes.lowerBound.seconds) ... .seconds(WireLimits.lifetimes.upperBound.seconds)
 
     /// Parses a time such as `30`, `1.5s`, `10m`, `1h30m` or `1w`. The result is whole milliseconds, and in `range`.
-    static func duration(
+    package static func duration(
         _ range: ClosedRange<Duration>, bareUnit: String = "s"
     ) -> @Sendable (String) throws -> Duration {
         { text in
@@ -101,7 +101,7 @@ extension FlagValues {
     }
 
     /// Parses one of the node's times, which is at least a tick, and for which a bare number is in milliseconds.
-    static func nodeDuration(atMost limit: Duration) -> @Sendable (String) throws -> NodeDuration {
+    package static func nodeDuration(atMost limit: Duration) -> @Sendable (String) throws -> NodeDuration {
         let range = Duration.milliseconds(tick)...limit
         return { text in
             guard let time = time(text, bareUnit: "ms"), range.contains(time), time.wholeMilliseconds % tick == 0 else {
@@ -112,7 +112,7 @@ extension FlagValues {
     }
 
     /// Parses `minimum-maximum`. As in `1-2s`, the maximum's unit also applies to a bare minimum.
-    static func nodeDurationRange(_ text: String) throws -> ClosedRange<NodeDuration> {
+    package static func nodeDurationRange(_ text: String) throws -> ClosedRange<NodeDuration> {
         let parts = text.split(separator: "-", omittingEmptySubsequences: false)
         let unit = parts.last.map { split($0).unit } ?? ""
         let parse = nodeDuration(atMost: .seconds(600))

@@ -84,7 +84,8 @@ final class NetworkNamespaces: Sendable {
     func openFirewall(of number: Int) throws { try nft("flush ruleset", on: number) }
 
     private func nft(_ command: String, on number: Int) throws {
-        guard let program = ["/usr/sbin/nft", "/sbin/nft"].first(where: { access($0, X_OK) == 0 }) else {
+        let paths: [String] = ["/usr/sbin/nft", "/sbin/nft"]
+        guard let program = paths.first(where: { access($0, X_OK) == 0 }) else {
             throw TimedOut(description: "the program nft is missing (Debian's package nftables)")
         }
         let run = try Finished(try Self.ipProgram(), ["netns", "exec", name(number), program, command])

@@ -50,6 +50,26 @@ import VikWire
     }
 
     /// The page may load its own files and talk to this node, and nothing else.
+    @Test func rootIsTheWebPageOnlyForBrowsers() async throws {
+        try await GatewayHarness.run { gateway in
+            let client = gateway.client()
+            let browser = ["Accept: text/html,application/xhtml+xml,*/*;q=0.8"]
+            let page = try #require(client.request("GET", "/ui"))
+            for target in ["/", "/?from=bookmark"] {
+                let root = try #require(client.request("GET", target, headers: browser))
+                #expect(root.status == 200 && root.text == page.text)
+                #expect(root.headers["content-security-policy"] == page.headers["content-security-policy"])
+            }
+            let others = [
+                ("GET", "/", []), ("GET", "/", ["Accept: */*"]), ("POST", "/", browser), ("GET", "/a", browser),
+            ]
+            for (method, target, headers) in others {
+                let response = try #require(client.request(method, target, headers: headers))
+                #expect(response.status == 404 && response.text.contains("path_not_found"), "\(method) \(target)")
+            }
+        }
+    }
+
     @Test func webPageAndItsFilesAreServedWithSecurityHeaders() async throws {
         try await GatewayHarness.run { gateway in
             let client = gateway.client()

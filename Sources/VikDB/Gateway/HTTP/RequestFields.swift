@@ -17,6 +17,8 @@ package struct RequestFields: Equatable {
     /// Whether the client accepts Server-Sent Events, as browsers do, and the id of the last event it received.
     var acceptsEvents = false
     var lastEventID: String?
+    /// Whether the client asks for a web page by name, as a browser does when it navigates.
+    var acceptsHTML: Bool = false
     /// As the client wrote it.
     var host = ""
     /// Empty if it is given twice.
@@ -54,6 +56,7 @@ package struct RequestFields: Equatable {
                 unknownExpectation = !isHTTP10 && !expectsContinue
             case 6 where name.isEqualIgnoringCase("accept"):
                 if text.containsIgnoringCase("text/event-stream") { acceptsEvents = true }
+                if text.containsIgnoringCase("text/html") { acceptsHTML = true }
             case 13 where name.isEqualIgnoringCase("last-event-id"): lastEventID = String(copying: text)
             case 13 where name.isEqualIgnoringCase("authorization"): authorization = authorization == nil ? value : ""
             case 7 where name.isEqualIgnoringCase("upgrade"):

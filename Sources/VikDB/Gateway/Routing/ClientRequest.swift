@@ -54,6 +54,8 @@ final class ClientRequest {
             host.service.gatewayMetrics.observeEtcdRequest()
             endpoint = try EtcdRoutes.find(method, target)
             handler = try endpoint.parse(Span(), Span(), host.options.limits)
+        } else if fields.acceptsHTML, EndpointTable.isRoot(method, target) {
+            (endpoint, handler) = try EndpointTable.find(method, Document.pagePath, hasBody: false, host.options.limits)
         } else {
             (endpoint, handler) = try EndpointTable.find(method, target, hasBody: fields.hasBody, host.options.limits)
         }

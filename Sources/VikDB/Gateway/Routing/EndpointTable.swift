@@ -238,6 +238,11 @@ enum EndpointTable {
             "no such path, expected \(paths.dropLast().joined(separator: ", ")) or \(paths[paths.count - 1])")
     }
 
+    /// Whether the request reads `/`, where a browser gets the web page. It is no endpoint, so others get a 404.
+    static func isRoot(_ method: RequestMethod, _ target: String) -> Bool {
+        reading.contains(method) && (target == "/" || target.hasPrefix("/?"))
+    }
+
     /// An unknown parameter on a write may be a condition that a later version supports, so it is never ignored.
     private static func check(_ query: Span<UInt8>, for endpoint: Endpoint) throws(HTTPFailure) {
         let changes = endpoint.isWrite || endpoint.isForOperators

@@ -2,6 +2,8 @@ import CVikDocuments
 
 /// A file embedded in the program: the API description or one of the web page's assets.
 package struct Document: Equatable, Sendable {
+    static let pagePath: String = "/ui"
+
     /// The index into ``vik_documents()``.
     private let position: Int
 
@@ -12,7 +14,7 @@ package struct Document: Equatable, Sendable {
     var path: String {
         switch name {
         case "openapi.yaml": "/openapi.yaml"
-        case "index.html": "/ui"
+        case "index.html": Self.pagePath
         default: "/ui/\(name)"
         }
     }

@@ -1,3 +1,4 @@
+import Logging
 import NIOCore
 import Synchronization
 import VikDB
@@ -16,8 +17,8 @@ final class ArchiverLog: Sendable {
     private static let reminderInterval: TimeAmount = .minutes(5)
     private let state: Mutex<State> = Mutex(State())
 
-    static func write(_ level: String, _ text: String) {
-        StandardError.write(line: "\(WallClock.timestamp) \(level) \(LogText.escaped(text))")
+    static func write(_ level: Logger.Level, _ text: String) {
+        StandardError.write(line: "\(WallClock.timestamp) \(level.rawValue) \(LogText.escaped(text))", level: level)
     }
 
     /// Call it before ending the rclone processes in order to exit. Their steps then fail, which is no news.
@@ -28,19 +29,19 @@ final class ArchiverLog: Sendable {
         case .following(let cluster):
             let previous = state.withLock { exchange(&$0.cluster, with: cluster) }
             guard previous != cluster else { return }
-            Self.write("info", "following cluster \(cluster)")
+            Self.write(.info, "following cluster \(cluster)")
         case .gap(let index):
             Self.write(
-                "warning",
+                .warning,
                 "no node has the entries after \(index) any more, so the archive will have a gap; taking a full backup")
         case .filesMissing:
-            Self.write("warning", "files have disappeared from the archive; storing them again, or a new full backup")
-        case .damaged(let error): Self.write("warning", "\(error); continuing without it")
+            Self.write(.warning, "files have disappeared from the archive; storing them again, or a new full backup")
+        case .damaged(let error): Self.write(.warning, "\(error); continuing without it")
         case .backedUp(let file, let keys, let bytes):
-            Self.write("info", "stored a full backup of version \(file.last.index): \(keys) keys, \(bytes) bytes")
+            Self.write(.info, "stored a full backup of version \(file.last.index): \(keys) keys, \(bytes) bytes")
         case .deleted(let count):
             state.withLock { $0.hasWarnedOfRetention = false }
-            Self.write("info", "deleted \(count) files that -keep no longer needs")
+            Self.write(.info, "deleted \(count) files that -keep no longer needs")
         case .cannotDelete(let error):
             let mustWarn = state.withLock { state in
                 let hasWarned = exchange(&state.hasWarnedOfRetention, with: true)
@@ -48,7 +49,7 @@ final class ArchiverLog: Sendable {
             }
             guard mustWarn else { return }
             Self.write(
-                "warning",
+                .warning,
                 "cannot delete expired files, so the archive will grow beyond -keep; "
                     + "this is expected with keys that may not delete: \(error)")
         case .failed(let activity, let error):
@@ -57,12 +58,12 @@ final class ArchiverLog: Sendable {
                 guard !state.isExiting else { return }
                 if let last = state.warnedAt[activity], now - last < Self.reminderInterval { return }
                 state.warnedAt[activity] = now
-                Self.write("warning", "cannot \(Self.text(of: activity)), will retry: \(error)")
+                Self.write(.warning, "cannot \(Self.text(of: activity)), will retry: \(error)")
             }
         case .succeeded(let activity):
             let lastWarning = state.withLock { $0.warnedAt.removeValue(forKey: activity) }
             guard lastWarning != nil else { return }
-            Self.write("info", "can \(Self.text(of: activity)) again")
+            Self.write(.info, "can \(Self.text(of: activity)) again")
         }
     }
 

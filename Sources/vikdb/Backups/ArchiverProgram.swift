@@ -1,4 +1,5 @@
 @preconcurrency import Glibc
+import Logging
 import NIOCore
 import Synchronization
 import VikDB
@@ -21,7 +22,7 @@ enum ArchiverProgram {
     {
         try location.prepareForWriting()
         if options.retention < options.backupInterval {
-            ArchiverLog.write("warning", "-keep is shorter than -full-every; note that the unit m means minutes")
+            ArchiverLog.write(.warning, "-keep is shorter than -full-every; note that the unit m means minutes")
         }
         let archiver = Archiver(
             from: source, to: location.storage, options: options, seed: .random(in: .min ... .max),
@@ -38,7 +39,7 @@ enum ArchiverProgram {
         guard archiver.isComplete, let index = archiver.restorable else {
             throw CommandFailure(shortfall(of: archiver))
         }
-        ArchiverLog.write("info", "stopped; the archive reaches version \(index)")
+        ArchiverLog.write(.info, "stopped; the archive reaches version \(index)")
     }
 
     private static func work(_ worker: Archiver.Worker, of archiver: Archiver, at location: ArchiveLocation) {

@@ -1,5 +1,6 @@
 import Dispatch
 import Glibc
+import Logging
 import NIOCore
 import Synchronization
 import VikDB
@@ -121,7 +122,7 @@ final class MonitoredStorage: ArchiveStorage {
                 let cause = wait.lastError.map { ": \($0)" } ?? ""
                 let text = "waiting for the archive to \(activity), for \(elapsed.components.seconds) s so far\(cause)"
                 StandardError.writeProgress("")
-                StandardError.write(line: "vikdb: \(LogText.escaped(text))")
+                StandardError.write(line: "vikdb: \(LogText.escaped(text))", level: .warning)
             }
         }
     }

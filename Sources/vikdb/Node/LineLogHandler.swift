@@ -34,7 +34,7 @@ struct LineLogHandler: LogHandler {
         if let own = event.metadata { fields.merge(own) { _, new in new } }
         if let error = event.error { fields["error"] = "\(error)" }
         let sorted = fields.sorted { $0.key < $1.key }.map { (name: $0.key, value: "\($0.value)") }
-        StandardError.write(line: format.line(event.level.rawValue, "\(event.message)", sorted))
+        StandardError.write(line: format.line(event.level.rawValue, "\(event.message)", sorted), level: event.level)
     }
 }
 

@@ -1,4 +1,5 @@
 @preconcurrency import Glibc
+import Logging
 import NIOCore
 import VikDB
 
@@ -6,8 +7,9 @@ import VikDB
 /// accepts it whole, so lines of several processes do not mix.
 enum StandardError {
     private static let writer = LineWriter(descriptor: STDERR_FILENO) { lost in
-        "\(WallClock.timestamp) warning \(lost) line\(lost == 1 ? " was" : "s were") dropped because standard "
-            + "error was not read"
+        let lines = lost == 1 ? "1 line was" : "\(lost) lines were"
+        return Journal.marked(
+            "\(WallClock.timestamp) warning \(lines) dropped because standard error was not read", as: .warning)
     }
 
     /// The maximum time to wait until the lines are read.
@@ -17,9 +19,14 @@ enum StandardError {
         writer.write(line: line)
     }
 
+    /// Writes a line that has this priority in systemd's journal.
+    static func write(line: String, level: Logger.Level) {
+        writer.write(line: Journal.marked(line, as: level))
+    }
+
     /// Reports something that does not stop a command.
     static func warn(_ command: String, _ sentence: String) {
-        write(line: "vikdb \(command): \(LogText.escaped(sentence))")
+        write(line: "vikdb \(command): \(LogText.escaped(sentence))", level: .warning)
     }
 
     /// Replaces the previous progress line, on a terminal only. An empty line removes it.
@@ -33,9 +40,9 @@ enum StandardError {
         writer.drain(atMost: drainLimit)
     }
 
-    /// Ends the process with a last line, which is lost if nobody reads it.
+    /// Ends the process with an error as its last line, which is lost if nobody reads it.
     static func end(_ line: String, status: Int32) -> Never {
-        writer.write(lastLine: line)
+        writer.write(lastLine: Journal.marked(line, as: .error))
         end(status: status)
     }
 

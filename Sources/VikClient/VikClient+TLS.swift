@@ -46,9 +46,18 @@ extension VikClient {
                 trust = APITrust { [try NIOSSLClientHandler(context: context, serverHostname: $0)] }
             } catch NIOSSLError.failedToLoadPrivateKey {
                 throw VikError(.invalidConfiguration, "the private key does not match the certificate")
+            } catch _ where Self.lacksAuthorities(configuration) {
+                throw VikError(
+                    .invalidConfiguration, "this machine has no CA certificates: set caFile, or install the system's")
             } catch {
                 throw VikError(.invalidConfiguration, "invalid TLS configuration: \(error)")
             }
+        }
+
+        /// Whether it relies on the system's CAs, and there are none. swift-nio-ssl then fails without a reason.
+        private static func lacksAuthorities(_ configuration: TLSConfiguration) -> Bool {
+            guard configuration.trustRoots ?? .default == .default else { return false }
+            return (try? NIOSSLContext(configuration: .makeClientConfiguration())) == nil
         }
 
         private static func certificates(in path: String) throws(VikError) -> [NIOSSLCertificate] {
@@ -69,21 +78,6 @@ extension VikClient {
             // Files without a final newline may have been concatenated.
             let lines = text.replacing("-----BEGIN", with: "\n-----BEGIN").split(whereSeparator: \.isNewline)
             return Array((lines.map { $0.drop(while: \.isWhitespace) }.joined(separator: "\n") + "\n").utf8)
-        }
-
-        /// What to do about a common handshake error; nil for other errors.
-        static func explanation(of error: any Error) -> String? {
-            guard error is NIOSSLError || error is NIOSSLExtraError || error is BoringSSLError else { return nil }
-            let explanations = [
-                ("CERTIFICATE_VERIFY_FAILED", "the node's certificate is expired or not from a trusted CA: see caFile"),
-                ("failedToValidateHostname", "the node's certificate does not list this host name or address"),
-                ("CERTIFICATE_REQUIRED", "the node requires a client certificate: set certificateFile and keyFile"),
-                ("ALERT_CERTIFICATE", "the node rejected the client certificate"),
-                ("WRONG_VERSION_NUMBER", "the port does not speak TLS: try http://"),
-                ("uncleanShutdown", "the connection ended early"),
-            ]
-            let text = "\(error)"
-            return explanations.first { text.contains($0.0) }?.1
         }
     }
 }

@@ -72,12 +72,22 @@ public struct VikError: Error, Hashable, CustomStringConvertible {
     /// Whether the token is missing, invalid or insufficient.
     package var isDenial: Bool { code == .unauthorized || code == .forbidden }
 
+    /// ``message``, followed by the flags of the command line that fix it, if there are any.
+    package var messageWithFlags: String {
+        switch origin {
+        case .securePort: message + " in -endpoints or VIKDB_ENDPOINTS, and -tls-ca-file for a private CA"
+        case .client, .noConnection, .node, .otherServer: message
+        }
+    }
+
     /// Who reported an error.
     package enum Origin: Sendable {
         case client
         /// The client, because no endpoint has ever accepted a connection.
         case noConnection
         case node
+        /// A node that speaks HTTPS, in response to plain HTTP.
+        case securePort
         /// A proxy, or some other server at an endpoint.
         case otherServer
     }
@@ -120,6 +130,10 @@ extension VikError {
 
     package init(_ response: APIResponse, toWrite isWrite: Bool) {
         let outcome: Outcome = isWrite && response.leavesOutcomeOpen ? .unknown : .notApplied
+        guard !response.demandsHTTPS else {
+            self.init(.unexpectedResponse, "this port speaks HTTPS: use https://", origin: .securePort)
+            return
+        }
         guard let rejection = response.rejection else {
             let text = String(decoding: response.body.readableBytesView.prefix(Self.quotedBytes), as: UTF8.self)
             self.init(

@@ -71,6 +71,11 @@ package struct APIResponse: Sendable {
     /// Nil for a success, and for an error that did not come from a node.
     package var rejection: Rejection? { status == 200 ? nil : body.decoded() }
 
+    /// Whether this is a node's response to plain HTTP at a port that speaks HTTPS.
+    package var demandsHTTPS: Bool {
+        status == 400 && body.readableBytesView.starts(with: "this port speaks HTTPS".utf8)
+    }
+
     /// The applied index at which a body that is not JSON was read.
     package var index: UInt64? { headers.first(name: "Vik-Index").flatMap { UInt64($0) } }
 

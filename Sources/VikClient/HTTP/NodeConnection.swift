@@ -74,7 +74,7 @@ package final class NodeConnection: Sendable {
                 let pipeline = channel.pipeline.syncOperations
                 do {
                     try pipeline.addHTTPClientHandlers()
-                    try pipeline.addHandler(InboxHandler(inbox))
+                    try pipeline.addHandler(InboxHandler(inbox, host: target.host))
                     if target.isSecure, let trust = dialer.trust {
                         try pipeline.addHandlers(trust.dialling(target), position: .first)
                     }
@@ -224,7 +224,7 @@ private final class Inbox: Sendable {
             error.connectionErrors.last.map { text(of: $0.error) } ?? "the name cannot be resolved"
         case let error as IOError: Platform.errorText(error.errnoCode)
         case ChannelError.connectTimeout: "timed out"
-        default: VikClient.TLS.explanation(of: error) ?? "\(error)"
+        default: "\(error)"
         }
     }
 }
@@ -234,9 +234,11 @@ private final class InboxHandler: ChannelInboundHandler {
     typealias InboundIn = HTTPClientResponsePart
 
     private let inbox: Inbox
+    private let host: String
 
-    init(_ inbox: Inbox) {
+    init(_ inbox: Inbox, host: String) {
         self.inbox = inbox
+        self.host = host
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
@@ -249,7 +251,9 @@ private final class InboxHandler: ChannelInboundHandler {
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
-        inbox.end(Inbox.text(of: error))
+        let tls = try? context.pipeline.syncOperations.handler(type: NIOSSLClientHandler.self)
+        let explanation = HandshakeFailure.explanation(of: error, host: host, presented: tls?.peerCertificate)
+        inbox.end(explanation ?? Inbox.text(of: error))
         context.channel.closeAtOnce()
     }
 

@@ -81,6 +81,11 @@ package struct CertificateAuthority: Sendable {
         return Files(certificate: signed.pem, key: key.pem)
     }
 
+    /// `signed`, with this CA's certificate appended. A node that is given such a file warns before the CA expires.
+    package func chained(_ signed: Files) -> Files {
+        Files(certificate: signed.certificate + certificate.pem, key: signed.key)
+    }
+
     /// The expiry of a certificate issued for `days` days, in seconds since 1970. It is capped at the CA's own expiry
     /// and at the longest period that all clients accept.
     package func end(afterDays days: Int) -> Int {

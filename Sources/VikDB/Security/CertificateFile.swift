@@ -133,4 +133,10 @@ struct CertifiedKey {
         chain.enumerated().filter { place, certificate in place == 0 || !certificate.isIssued(by: certificate) }
             .map { place, certificate in CertificateValidity(certificate, source: .own, isAuthority: place > 0) }
     }
+
+    /// The roots included in the chain. They show when the copies that clients trust will expire.
+    var rootEnds: [CertificateValidity] {
+        let roots = chain.dropFirst().filter { $0.isIssued(by: $0) }
+        return TrustedAuthorities(certificates: roots).ends(in: .own)
+    }
 }

@@ -1,5 +1,6 @@
 import CVikOpenSSL
 import Glibc
+import NIOCore
 
 /// A certificate decoded by OpenSSL. It is immutable, and therefore thread-safe.
 final class ParsedCertificate: Sendable {
@@ -42,6 +43,24 @@ final class ParsedCertificate: Sendable {
     var subject: String? { Self.text(of: X509_get_subject_name(pointer)) }
 
     var issuer: String? { Self.text(of: X509_get_issuer_name(pointer)) }
+
+    /// The host names and IP addresses among its subject alternative names.
+    var hosts: [String] {
+        guard let names = X509_get_ext_d2i(pointer, NID_subject_alt_name, nil, nil).map({ OpaquePointer($0) }) else {
+            ERR_clear_error()
+            return []
+        }
+        defer { GENERAL_NAMES_free(names) }
+        return (0..<OPENSSL_sk_num(names)).compactMap { position in
+            let name = OPENSSL_sk_value(names, position)?.assumingMemoryBound(to: GENERAL_NAME.self)
+            var kind: Int32 = 0
+            let value = GENERAL_NAME_get0_value(name, &kind)?.assumingMemoryBound(to: ASN1_STRING.self)
+            guard kind == GEN_DNS || kind == GEN_IPADD else { return nil }
+            let bytes = UnsafeBufferPointer(start: ASN1_STRING_get0_data(value), count: Int(ASN1_STRING_length(value)))
+            if kind == GEN_DNS { return String(decoding: bytes, as: UTF8.self) }
+            return try? SocketAddress(packedIPAddress: ByteBuffer(bytes: bytes), port: 0).ipAddress
+        }
+    }
 
     /// Equal for certificates with the same name and key, such as a CA's before and after renewal. Such certificates
     /// are interchangeable as issuers.
@@ -104,8 +123,30 @@ package struct PeerCertificate: Sendable {
     /// In DER.
     private let bytes: [UInt8]
 
+    private static let maxListedHosts: Int = 8
+    /// The longest name in DNS (RFC 1035).
+    private static let maxHostLength: Int = 253
+
     package init(_ bytes: [UInt8]) {
         self.bytes = bytes
+    }
+
+    /// The first certificate in a PEM file; nil if there is none, or the file is damaged.
+    package init?(pem: [UInt8]) {
+        guard let first = try? CertificateFile.certificates(pem, orThrow: .noCertificate).first else { return nil }
+        bytes = first.der
+    }
+
+    /// The host names and IP addresses that it is valid for.
+    package var hosts: [String] { ParsedCertificate(der: bytes)?.hosts ?? [] }
+
+    /// The first of ``hosts``, safe to print.
+    package var hostList: String {
+        let hosts = hosts
+        guard !hosts.isEmpty else { return "no host" }
+        let listed = hosts.prefix(Self.maxListedHosts).map { LogText.escaped(String($0.prefix(Self.maxHostLength))) }
+        let rest = hosts.count - listed.count
+        return listed.joined(separator: ", ") + (rest > 0 ? " and \(rest) more" : "")
     }
 
     package var fingerprint: CertificateFingerprint { CertificateFingerprint(of: bytes) }

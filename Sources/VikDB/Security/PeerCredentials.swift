@@ -45,7 +45,8 @@ package struct PeerCredentials: Sendable {
         var trusted: TrustedAuthorities?
         if let authorities { trusted = try CertificateFile.authorities(authorities) }
         try self.init(
-            own.chain, key: own.key, authorities: trusted, secrets: secrets, ends: own.ends + (trusted?.ends ?? []))
+            own.chain, key: own.key, authorities: trusted, secrets: secrets,
+            ends: own.ends + (trusted?.ends(in: .authorities) ?? []))
     }
 
     private init(

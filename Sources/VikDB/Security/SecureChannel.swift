@@ -155,20 +155,22 @@ private final class PeerVerification {
 
 /// Why TLS ended a connection.
 package struct SecureChannelError: Error, CustomStringConvertible {
-    package let description: String
+    /// BoringSSL's reason code, such as `CERTIFICATE_VERIFY_FAILED`, or else the error's text.
+    let cause: String
+    /// Why the other side's certificate was rejected, if it was.
+    let objection: CertificateObjection?
 
-    fileprivate static let expired = SecureChannelError(cause: "the certificate has expired")
+    fileprivate static let expired = SecureChannelError(cause: "the certificate has expired", objection: nil)
 
-    private init(cause: String) {
-        description = "TLS failed: \(cause)"
-    }
+    package var description: String { "TLS failed: \(cause)" + (objection.map { ": \($0)" } ?? "") }
+}
 
-    /// - Parameter objection: why the other side's certificate was rejected, if it was.
+extension SecureChannelError {
     fileprivate init(_ error: any Error, because objection: CertificateObjection?) {
         let text = "\(error)"
-        // BoringSSL's reason code, such as CERTIFICATE_VERIFY_FAILED, precedes a file name and line number.
-        let cause = text.firstMatch(of: #/:([A-Z][A-Z0-9_]+) at /#).map { String($0.1) }
-        self.init(cause: (cause ?? text) + (objection.map { ": \($0)" } ?? ""))
+        // The reason code precedes a file name and line number.
+        let code = text.firstMatch(of: #/:([A-Z][A-Z0-9_]+) at /#).map { String($0.1) }
+        self.init(cause: code ?? text, objection: objection)
     }
 }
 

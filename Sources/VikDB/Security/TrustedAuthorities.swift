@@ -20,11 +20,11 @@ struct TrustedAuthorities: Sendable {
     }
 
     /// Among certificates with the same name and key, only the latest to expire counts.
-    var ends: [CertificateValidity] {
+    func ends(in source: CertificateValidity.Source) -> [CertificateValidity] {
         let lasting = Dictionary(certificates.map { ($0.owner, $0) }) { one, other in
             one.validity.upperBound < other.validity.upperBound ? other : one
         }
-        return lasting.values.map { CertificateValidity($0, source: .authorities, isAuthority: true) }
+        return lasting.values.map { CertificateValidity($0, source: source, isAuthority: true) }
     }
 
     /// Why the first certificate in `chain` is rejected, or nil if it is valid. The others are intermediates.
@@ -73,6 +73,14 @@ struct TrustedAuthorities: Sendable {
 /// Why a presented certificate was rejected.
 package struct CertificateObjection: Equatable, Sendable, CustomStringConvertible {
     package let description: String
+    /// Whether no trusted CA has signed it.
+    private(set) var isUntrusted: Bool = false
+
+    private static let untrustedCodes: Set<Int32> = [
+        X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT, X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT_LOCALLY,
+        X509_V_ERR_UNABLE_TO_VERIFY_LEAF_SIGNATURE, X509_V_ERR_SELF_SIGNED_CERT_IN_CHAIN,
+        X509_V_ERR_DEPTH_ZERO_SELF_SIGNED_CERT,
+    ]
 
     static let unreadable = Self(description: "a certificate cannot be decoded")
     fileprivate static let forgeable = Self(description: "a certificate is signed with MD5, which can be forged")
@@ -82,7 +90,13 @@ package struct CertificateObjection: Equatable, Sendable, CustomStringConvertibl
     /// Describes a failed verification.
     fileprivate init(_ context: OpaquePointer?, role: TrustedAuthorities.CertificateUse) {
         let code = X509_STORE_CTX_get_error(context)
-        let culprit = X509_STORE_CTX_get_current_cert(context).flatMap { certificate in
+        // OpenSSL blames an untrusted root that was sent along. What that root has signed says more.
+        let depth = X509_STORE_CTX_get_error_depth(context)
+        let blamed =
+            code == X509_V_ERR_SELF_SIGNED_CERT_IN_CHAIN
+            ? OPENSSL_sk_value(X509_STORE_CTX_get0_chain(context), depth - 1).map { OpaquePointer($0) }
+            : X509_STORE_CTX_get_current_cert(context)
+        let culprit = blamed.flatMap { certificate in
             ParsedCertificate(der: DER.encoded { i2d_X509(certificate, $0) })
         }
         let name = culprit?.subject.map { "the certificate of \(Self.short($0))" } ?? "a certificate"
@@ -93,13 +107,12 @@ package struct CertificateObjection: Equatable, Sendable, CustomStringConvertibl
             case X509_V_ERR_CERT_NOT_YET_VALID:
                 "\(name) is not valid until \(CertificateValidity.date(validity.lowerBound)), and it is "
                     + "\(CertificateValidity.date(time(nil))) by this machine's clock"
-            case X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT, X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT_LOCALLY,
-                X509_V_ERR_UNABLE_TO_VERIFY_LEAF_SIGNATURE, X509_V_ERR_SELF_SIGNED_CERT_IN_CHAIN,
-                X509_V_ERR_DEPTH_ZERO_SELF_SIGNED_CERT:
+            case _ where Self.untrustedCodes.contains(code):
                 "\(name) is signed by \(Self.short(culprit?.issuer ?? "nobody")), which is not trusted"
             case X509_V_ERR_INVALID_PURPOSE: "\(name) is not valid for a \(role)"
             default: "\(name): \(String(cString: X509_verify_cert_error_string(Int(code))))"
             }
+        isUntrusted = Self.untrustedCodes.contains(code)
     }
 
     /// Untrusted peers choose the names in their certificates, and must not be able to flood the log with them.

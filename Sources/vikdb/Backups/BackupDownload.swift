@@ -72,6 +72,8 @@ extension CommandFailure {
         switch failure {
         case .notConnected(let error): self.init("\(error)", status: 2)
         case .noResponse(let error): self.init("\(error)")
+        case .rejected(let response) where response.demandsHTTPS:
+            self.init("\(target): \(VikError(response, toWrite: false).messageWithFlags)", status: 2)
         case .rejected(let response):
             let reason = response.rejection?.error ?? String(buffer: response.body)
             self.init("\(target) rejected the request: \(reason)", status: 2)

@@ -123,7 +123,7 @@ final class ClusterSource: ArchiveSource {
         if isFromNode, response.status == 404 {
             throw .cluster("a node has no continuous backup; upgrade all members to 0.5.0 or later")
         }
-        throw .cluster(VikError(response, toWrite: false).message)
+        throw .cluster(VikError(response, toWrite: false).messageWithFlags)
     }
 
     /// Runs a request of the client, and waits for its result.
@@ -133,7 +133,7 @@ final class ClusterSource: ArchiveSource {
         do {
             return try blockingWait { [db] in try await request(db) }
         } catch let error as VikError {
-            throw .cluster(error.message)
+            throw .cluster(error.messageWithFlags)
         } catch {
             throw .cluster("\(error)")
         }

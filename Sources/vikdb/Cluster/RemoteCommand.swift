@@ -66,6 +66,6 @@ extension CommandFailure {
             default: ClusterStatus.rejected
             }
         let hint = ". Start a node with \"vikdb\", or set -endpoints or VIKDB_ENDPOINTS"
-        self.init(error.message + (error.origin == .noConnection ? hint : ""), status: status)
+        self.init(error.messageWithFlags + (error.origin == .noConnection ? hint : ""), status: status)
     }
 }

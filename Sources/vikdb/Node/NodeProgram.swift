@@ -26,10 +26,12 @@ enum NodeProgram {
         let termination = Mutex(Termination())
         let started: Node?
         let reloading: Reloading
+        let hostCheck: CertificateHostCheck
         do throws(StartError) {
             let credentials = try flags.credentials()
             for warning in credentials.warnings { logger.warning("\(warning)") }
-            reloading = Reloading(credentials.files, logger: logger)
+            hostCheck = CertificateHostCheck(flags.main, credentials.api, logger: logger)
+            reloading = Reloading(credentials.files, logger: logger) { [hostCheck] in hostCheck.fileReloaded($0) }
             var settings = flags.settings(credentials)
             settings.requireIdentityCheck(SelfRestart.membersToAsk)
             let descriptors = DescriptorLimit.raised()
@@ -55,6 +57,7 @@ enum NodeProgram {
         }
         guard let node = started else { StandardError.end(status: EXIT_SUCCESS) }
         announce(node, flags, logger)
+        hostCheck.nodeStarted(as: node.identity.member)
         StandardError.drain()
         manager?.serves { node.health }
 

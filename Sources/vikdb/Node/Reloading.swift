@@ -13,7 +13,8 @@ struct Reloading: Sendable {
 
     private static let pause = DispatchTimeInterval.seconds(5)
 
-    init(_ files: [LiveFiles], logger: Logger) {
+    /// - Parameter whenReloaded: called on that thread with the path of each file whose new contents are in use.
+    init(_ files: [LiveFiles], logger: Logger, whenReloaded: @escaping @Sendable (_ path: String) -> Void) {
         self.logger = logger
         let request = self.request
         _ = DetachedThread.run {
@@ -25,7 +26,7 @@ struct Reloading: Sendable {
                 let isAsked = request.wait(timeout: .now() + Self.pause) == .success
                 var isUnchanged = isAsked
                 for place in files.indices {
-                    let isNews = Self.update(&files[place], isAsked: isAsked, logger)
+                    let isNews = Self.update(&files[place], isAsked: isAsked, logger, whenReloaded)
                     if isNews { isUnchanged = false }
                 }
                 if isUnchanged {
@@ -41,13 +42,16 @@ struct Reloading: Sendable {
     }
 
     /// - Returns: whether anything was logged.
-    private static func update(_ files: inout LiveFiles, isAsked: Bool, _ logger: Logger) -> Bool {
+    private static func update(
+        _ files: inout LiveFiles, isAsked: Bool, _ logger: Logger, _ whenReloaded: (String) -> Void
+    ) -> Bool {
         do throws(StartError) {
             let changed = try files.update(isAsked: isAsked)
             for path in changed {
                 var metadata: Logger.Metadata = ["file": "\(path)"]
                 if let note = files.notes[path] { metadata["fingerprint"] = "\(note())" }
                 logger.notice("reloaded a file", metadata: metadata)
+                whenReloaded(path)
             }
             return !changed.isEmpty
         } catch {

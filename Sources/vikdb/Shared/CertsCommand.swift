@@ -18,6 +18,8 @@ struct CertsCommand: Subcommand {
             them (ca.pem and ca.key), and later runs reuse it. Nodes and clients need ca.pem. Keep ca.key secret: \
             anyone who has it can impersonate any node.
 
+            -renew keeps the names that a certificate already has. To drop one, delete the certificate first.
+
             Any certificate signed by the CA in -peer-ca-file can also impersonate any node, so create client \
             certificates with a separate CA, in another -dir.
 
@@ -39,7 +41,7 @@ struct CertsCommand: Subcommand {
         transform: FlagValues.number(1...3_650))
     var days = 365
 
-    @Flag(name: .both("renew"), help: "Replace existing certificates and their keys.")
+    @Flag(name: .both("renew"), help: "Replace existing certificates and their keys, keeping their other names.")
     var renews = false
 
     @Flag(
@@ -85,12 +87,10 @@ struct CertsCommand: Subcommand {
 
     func execute() -> Int32 {
         do throws(NewFile.Failure) {
-            if mkdir(dir, 0o755) != 0, errno != EEXIST { throw NewFile.Failure(path: dir, reason: errorText(errno)) }
             let authority = renewsAuthority ? try renewedAuthority() : try authority()
             for argument in names {
-                let names = Self.split(argument)
-                let files = authority.sign(names: names, validDays: days)
-                try write(files, as: names[0], replacing: renews)
+                let names = renews ? namesForRenewal(Self.split(argument)) : Self.split(argument)
+                try write(authority.chained(authority.sign(names: names, validDays: days)), as: names[0])
                 print("\(dir)/\(names[0]).pem and .key for \(names.joined(separator: ", "))")
             }
             if !names.isEmpty {
@@ -106,11 +106,7 @@ struct CertsCommand: Subcommand {
 
     /// Loads the CA, or creates it if there is none yet.
     private func authority() throws(NewFile.Failure) -> CertificateAuthority {
-        guard let authority = try existingAuthority() else {
-            let authority = CertificateAuthority()
-            try write(authority.files, as: "ca", replacing: false)
-            return authority
-        }
+        guard let authority = try existingAuthority() else { return try newAuthority() }
         let now = time(nil)
         let validity = authority.validity
         if now > validity.upperBound {
@@ -129,8 +125,57 @@ struct CertsCommand: Subcommand {
         return authority
     }
 
+    /// A new CA is often a slip, because the command was run in another directory than the first time.
+    private func newAuthority() throws(NewFile.Failure) -> CertificateAuthority {
+        let isBesideAuthority = Self.isInAuthorityDirectory
+        if renews, isBesideAuthority { throw misplacedAuthority }
+        if mkdir(dir, 0o755) != 0, errno != EEXIST { throw NewFile.Failure(path: dir, reason: errorText(errno)) }
+        let authority = CertificateAuthority()
+        try NewFile.write(authority.files.key, to: "\(dir)/ca.key", mode: 0o600)
+        try NewFile.write(authority.files.certificate, to: certificatePath, mode: 0o644)
+        if renews || isBesideAuthority {
+            StandardError.warn(
+                "certs",
+                "WARNING: \(dir) had no CA, so a NEW CA was created. Nodes and clients that trust another ca.pem will "
+                    + "reject these certificates. To use an existing CA, delete the new files and run this with "
+                    + (isBesideAuthority ? "-dir ." : "-dir and the directory of its ca.key"))
+        }
+        return authority
+    }
+
+    private static var isInAuthorityDirectory: Bool { access("ca.pem", F_OK) == 0 && access("ca.key", F_OK) == 0 }
+
+    private var misplacedAuthority: NewFile.Failure {
+        NewFile.Failure(path: dir, reason: "there is no CA here, but the current directory has one; use it with -dir .")
+    }
+
+    /// `given`, followed by the other names of the certificate that is being replaced.
+    private func namesForRenewal(_ given: [String]) -> [String] {
+        let path = "\(dir)/\(given[0]).pem"
+        // Its owner is not checked, because it may belong to a service.
+        let file = try? PrivateFile.readUnchecked(path, maxBytes: Self.maxFileBytes)
+        guard let former = file.flatMap({ PeerCertificate(pem: $0) }) else {
+            StandardError.warn("certs", "\(path) is missing or unreadable, so it gets only the names given here")
+            return given
+        }
+        var names = given
+        for name in former.hosts where !names.contains(where: { Self.canonical($0) == Self.canonical(name) }) {
+            if Self.isHost(String(name.trimmingPrefix("*."))) {
+                names.append(name)
+            } else {
+                StandardError.warn("certs", "\(path) loses the name \"\(name)\", which is not a valid host")
+            }
+        }
+        return names
+    }
+
+    private static func canonical(_ name: String) -> String {
+        (try? HostPort(host: name, port: 1))?.canonical.host ?? name
+    }
+
     private func renewedAuthority() throws(NewFile.Failure) -> CertificateAuthority {
         guard let former = try existingAuthority() else {
+            if Self.isInAuthorityDirectory { throw misplacedAuthority }
             throw NewFile.Failure(
                 path: certificatePath, reason: "there is no CA yet; vikdb certs NAME creates one")
         }
@@ -138,7 +183,7 @@ struct CertsCommand: Subcommand {
             throw NewFile.Failure(
                 path: certificatePath, reason: "it was signed by another CA, which must renew it")
         }
-        try NewFile.write(authority.files.certificate, to: certificatePath, mode: 0o644)
+        try NewFile.write(authority.files.certificate, to: certificatePath, mode: 0o644, keepsAccess: true)
         let end = authority.validity.upperBound
         let formerEnd = former.validity.upperBound
         print(
@@ -184,40 +229,14 @@ struct CertsCommand: Subcommand {
         }
     }
 
-    private func write(
-        _ files: CertificateAuthority.Files, as name: String, replacing: Bool
-    ) throws(NewFile.Failure) {
+    private func write(_ files: CertificateAuthority.Files, as name: String) throws(NewFile.Failure) {
         let certificate = "\(dir)/\(name).pem"
         let key = "\(dir)/\(name).key"
-        for path in [certificate, key] where !replacing && access(path, F_OK) == 0 {
+        for path in [certificate, key] where !renews && access(path, F_OK) == 0 {
             throw NewFile.Failure(path: path, reason: "it already exists; -renew replaces it")
         }
         // Write the key first: a certificate is useless without it.
-        try NewFile.write(files.key, to: key, mode: 0o600)
-        try NewFile.write(files.certificate, to: certificate, mode: 0o644)
-    }
-}
-
-/// Creates or replaces a file atomically.
-enum NewFile {
-    struct Failure: Error, CustomStringConvertible {
-        let path: String
-        let reason: String
-
-        var description: String { "\(path): \(reason)" }
-    }
-
-    static func write(_ bytes: [UInt8], to path: String, mode: mode_t) throws(Failure) {
-        let temporary = path + ".tmp"
-        unlink(temporary)
-        let file = open(temporary, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode)
-        guard file >= 0 else { throw Failure(path: path, reason: errorText(errno)) }
-        let count = Glibc.write(file, bytes, bytes.count)
-        let isWritten = count == bytes.count && fsync(file) == 0 && rename(temporary, path) == 0
-        let reason = isWritten ? nil : errorText(count < 0 || count == bytes.count ? errno : ENOSPC)
-        close(file)
-        guard let reason else { return }
-        unlink(temporary)
-        throw Failure(path: path, reason: reason)
+        try NewFile.write(files.key, to: key, mode: 0o600, keepsAccess: true)
+        try NewFile.write(files.certificate, to: certificate, mode: 0o644, keepsAccess: true)
     }
 }

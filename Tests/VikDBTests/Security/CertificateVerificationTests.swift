@@ -149,6 +149,6 @@ import VikTestSupport
         let client = try APIClientCredentials(authorityFile: Certificates.path("authority.pem"))
         let errors = try await Self.errors(
             server: { server.accepting() }, client: { try client.dialling(name: nil) })
-        #expect(errors.contains { $0.contains("failedToValidateHostname") }, "\(errors)")
+        #expect(errors.contains { $0.contains(", not for 127.0.0.1: ") }, "\(errors)")
     }
 }

@@ -1,0 +1,65 @@
+import Testing
+import VikTestSupport
+
+extension ProcessTests {
+    /// `vikdb certs` after its first run.
+    @Suite struct CertificateRenewalTests {
+        @Test(arguments: ["-renew a", "-renew-authority"])
+        func renewalInsideTheAuthoritysDirectoryChangesNothing(arguments: String) throws {
+            let shell = CommandShell()
+            let run = try shell.run("vikdb certs a && cd certs && vikdb certs \(arguments)")
+            #expect(run.exit == .code(1) && run.errors.contains("use it with -dir ."), "\(run.errors)")
+            #expect(try shell.run("ls certs").output == "a.key\na.pem\nca.key\nca.pem\n")
+            let advised = try shell.run("cd certs && vikdb certs \(arguments) -dir .")
+            #expect(advised.exit == .code(0) && advised.errors.isEmpty, "\(advised.errors)")
+        }
+
+        @Test(arguments: [
+            ("vikdb certs a", false), ("vikdb certs -renew a", true),
+            ("vikdb certs a && cd certs && vikdb certs b", true),
+        ])
+        func newAuthorityGetsAWarningIfAnOlderOneWasProbablyMeant(script: String, warns: Bool) throws {
+            let run = try CommandShell().run(script)
+            #expect(run.exit == .code(0))
+            #expect(run.errors.contains("a NEW CA was created") == warns, "\(run.errors)")
+        }
+
+        @Test func renewalKeepsEachEarlierNameOnceUntilTheCertificateIsDeleted() throws {
+            let shell = CommandShell()
+            func names(after script: String) throws -> String {
+                let print = "openssl x509 -in certs/10.0.0.1.pem -noout -ext subjectAltName | tail -n 1 | xargs"
+                return try shell.run("(\(script)) >&2 && \(print)").output
+            }
+            try shell.run("vikdb certs 10.0.0.1,db1.example,fd00::1")
+            #expect(
+                try names(after: "vikdb certs -renew 10.0.0.1")
+                    == "IP Address:10.0.0.1, DNS:db1.example, IP Address:FD00:0:0:0:0:0:0:1\n")
+            #expect(
+                try names(after: "vikdb certs -renew 10.0.0.1,fd00:0::1,DB1.example,new")
+                    == "IP Address:10.0.0.1, IP Address:FD00:0:0:0:0:0:0:1, DNS:DB1.example, DNS:new\n")
+            #expect(try names(after: "rm certs/10.0.0.1.pem; vikdb certs -renew 10.0.0.1") == "IP Address:10.0.0.1\n")
+        }
+
+        @Test func nodeWithoutACAFileWarnsBeforeItsAuthorityExpires() throws {
+            let shell = CommandShell()
+            let made = try shell.run(
+                """
+                umask 077; mkdir certs
+                openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=short -days 20 \
+                  -keyout certs/ca.key -out certs/ca.pem && vikdb certs localhost
+                """)
+            try #require(made.exit == .code(0), "\(made.errors)")
+            let port = Ports.take()
+            let node = try shell.start(
+                "node",
+                "exec vikdb -addr localhost:\(port) -tls-cert-file certs/localhost.pem -tls-key-file certs/localhost.key"
+            )
+            defer { node.kill() }
+            try poll(for: "the warning") { node.errors.contains("an authority expires soon authority=") ? () : nil }
+            try poll(for: "the metric") {
+                let metrics = try shell.run("curl -sS --cacert certs/ca.pem https://localhost:\(port)/metrics").output
+                return metrics.contains(#"vikdb_authority_expiry_timestamp_seconds{use="api"} "#) ? () : nil
+            }
+        }
+    }
+}

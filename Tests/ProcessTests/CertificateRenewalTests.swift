@@ -50,10 +50,8 @@ extension ProcessTests {
                 """)
             try #require(made.exit == .code(0), "\(made.errors)")
             let port = Ports.take()
-            let node = try shell.start(
-                "node",
-                "exec vikdb -addr localhost:\(port) -tls-cert-file certs/localhost.pem -tls-key-file certs/localhost.key"
-            )
+            let files = "-tls-cert-file certs/localhost.pem -tls-key-file certs/localhost.key"
+            let node = try shell.start("node", "exec vikdb -addr localhost:\(port) \(files)")
             defer { node.kill() }
             try poll(for: "the warning") { node.errors.contains("an authority expires soon authority=") ? () : nil }
             try poll(for: "the metric") {

@@ -1,7 +1,8 @@
 import CVikLinux
 import Glibc
 
-/// The production file system: plain system calls, which block the calling thread.
+/// The production file system: plain system calls, which block the calling thread. What root creates goes to the
+/// ``DirectoryOwner``.
 package struct PosixFileSystem: FileSystem {
     private let shortage: DescriptorShortage?
 
@@ -17,7 +18,9 @@ package struct PosixFileSystem: FileSystem {
             case .readWrite: O_RDWR
             case .create: O_RDWR | O_CREAT | O_EXCL
             }
-        return PosixFile(path: path, descriptor: try openDescriptor(path, access))
+        let descriptor = try openDescriptor(path, access)
+        if mode == .create { DirectoryOwner.adopt(descriptor, at: path) }
+        return PosixFile(path: path, descriptor: descriptor)
     }
 
     package func createDirectory(_ path: String) throws(StorageError) {
@@ -28,7 +31,9 @@ package struct PosixFileSystem: FileSystem {
             ancestor = parent(of: ancestor)
         }
         for directory in missing.reversed() {
-            if mkdir(directory, 0o700) != 0, errno != EEXIST || !isDirectory(directory) {
+            if mkdir(directory, 0o700) == 0 {
+                DirectoryOwner.adopt(directory: directory)
+            } else if errno != EEXIST || !isDirectory(directory) {
                 throw failure("create directory", directory)
             }
             try syncDirectory(parent(of: directory))
@@ -110,6 +115,7 @@ package struct PosixFileSystem: FileSystem {
     }
 
     package func lock(_ path: String, create: Bool) throws(StorageError) -> any FileLock {
+        if create { DirectoryOwner.reserve(path) }
         // NFS does not allow exclusive locks on files opened read-only.
         let (access, kind) = create ? (O_RDWR | O_CREAT, LOCK_EX) : (O_RDONLY, LOCK_SH)
         let lock = PosixFileLock(descriptor: try openDescriptor(path, access))

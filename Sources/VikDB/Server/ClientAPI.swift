@@ -44,6 +44,7 @@ package struct ClientAPI: Sendable {
 
     private static func openAuditLog(_ settings: NodeSettings, _ logger: Logger) throws(StartError) -> AuditLog? {
         guard let path = settings.auditLog else { return nil }
+        DirectoryOwner.reserve(path)
         do throws(AuditLog.Failure) {
             return try AuditLog(path: path, includesWrites: settings.auditsWrites, logger: logger)
         } catch {
@@ -66,7 +67,7 @@ package struct ClientAPI: Sendable {
                     auditLog: auditLog, rootToken: settings.rootToken, group: group, logger: logger)
             }.wait()
         } catch {
-            throw .listen(address: "\(listen)", flag: flag, reason: errorText(of: error))
+            throw .listen(address: "\(listen)", flag: AddressSource(name: flag), reason: errorText(of: error))
         }
     }
 

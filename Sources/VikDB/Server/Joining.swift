@@ -146,7 +146,7 @@ final class JoinRounds {
     }
 
     /// Quotes `text` as a single shell word.
-    private static func word(_ text: String) -> String {
+    static func word(_ text: String) -> String {
         let isPlain = text.utf8.allSatisfy { byte in
             (UInt8(ascii: "a")...UInt8(ascii: "z")).contains(byte | 0x20) || "0123456789.:-_".utf8.contains(byte)
         }

@@ -50,7 +50,8 @@ package struct OwnAddress {
         case 0:
             throw .flags(
                 "none of the entries of -cluster with port \(port) is an address of this machine: say which one is "
-                    + "this node with -advertise-replication host:port")
+                    + "this node with -advertise-replication host:port. To replace a member at a new address, start it "
+                    + "with -join instead of -cluster")
         default:
             throw .flags(
                 "several entries of -cluster could be this node (\(matches.map(\.description).joined(separator: ", ")))"

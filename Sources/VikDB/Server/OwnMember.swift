@@ -14,7 +14,7 @@ package struct OwnMember: Sendable {
     /// The configuration from the cluster's response, if the node had to ask.
     package private(set) var joined: Configuration?
     /// Where the address comes from, for errors about it.
-    let source: String
+    let source: AddressSource
 
     /// Looks in this order: for the member that the cluster has named, if the node had to ask; for the one with this
     /// store or name in the stored configuration; for the founder with an address of this machine (invariant 12).
@@ -61,7 +61,7 @@ package struct OwnMember: Sendable {
                 return OwnMember(
                     id: .founder(address: own.description), address: own,
                     peers: founders.cluster.filter { $0 != own }.map { (.founder(address: $0.description), $0) },
-                    founders: founders.cluster.map(\.description), source: "-cluster")
+                    founders: founders.cluster.map(\.description), source: .cluster)
             }
             // If the bootstrap skipped this node, its store and name may not be on record yet.
             guard let member = stored.members.first(where: { $0.address == own.description }) else {
@@ -86,12 +86,12 @@ package struct OwnMember: Sendable {
         guard let stored else {
             return OwnMember(
                 id: .founder(address: Member.loneAddress), address: nil, peers: [], founders: [Member.loneAddress],
-                source: "-cluster")
+                source: .cluster)
         }
         guard let own = try StoredIdentity.member(of: store, Member.loneName, isReplicated: false, in: stored) else {
             throw .flags("these directories belong to a cluster: start the node with its -node-id and -cluster")
         }
-        return OwnMember(id: own.id, address: nil, peers: [], founders: [], source: "-cluster")
+        return OwnMember(id: own.id, address: nil, peers: [], founders: [], source: .cluster)
     }
 
     /// A standalone node becomes a single-member cluster, to which others can be added.
@@ -111,7 +111,7 @@ package struct OwnMember: Sendable {
         }
         let own = try OwnAddress.find(
             in: founders.cluster, port: founders.port, advertised: founders.advertised, isLocal: isLocal)
-        return OwnMember(id: member.id, address: own, peers: [], founders: [], source: "-cluster")
+        return OwnMember(id: member.id, address: own, peers: [], founders: [], source: .cluster)
     }
 
     private static func warnOfDifference(
@@ -127,7 +127,7 @@ package struct OwnMember: Sendable {
 
     private init(
         id: MemberID, address: HostPort?, peers: [(member: MemberID, address: HostPort)], founders: [String],
-        source: String
+        source: AddressSource
     ) {
         self.id = id
         self.address = address
@@ -143,8 +143,30 @@ package struct OwnMember: Sendable {
         self.init(
             id: member.id, address: address,
             peers: Self.peers(configuration.members.filter { $0.id != member.id }), founders: [],
-            source: "the recorded address of \(member.nodeName); if that is another node, start this one with its own "
-                + "-node-id; if the machines have other addresses now, start all nodes with -new-addresses")
+            source: .record(of: member.nodeName, at: address))
+    }
+}
+
+extension AddressSource {
+    fileprivate static let cluster: AddressSource = AddressSource(name: "-cluster")
+
+    /// The address that the cluster has recorded for a member.
+    fileprivate static func record(of nodeName: String, at address: HostPort) -> AddressSource {
+        // A member that has never started has no name yet, by which it could be moved.
+        guard !nodeName.isEmpty else {
+            return AddressSource(
+                name: "the recorded address of this member",
+                advice: "If it has a new address, start all nodes with -new-addresses")
+        }
+        let new = "NEW-HOST:\(address.port)"
+        return AddressSource(
+            name: "the recorded address of \(nodeName)",
+            advice: """
+                If only this machine has a new address, run "vikdb add \(JoinRounds.word(nodeName)) \(new)" at a \
+                running member, and start this node with -new-addresses \(JoinRounds.word("\(address)"))=\(new); with \
+                TLS, its certificates must name NEW-HOST. If all machines have moved, start all nodes with \
+                -new-addresses. If this is not \(nodeName), start it with its own -node-id
+                """)
     }
 }
 

@@ -11,7 +11,7 @@ package enum StartError: Error, CustomStringConvertible {
     case storage(StorageError)
     /// The disk is too full to start. The node accepts writes once `needed` bytes are free.
     case full(path: String, free: UInt64?, needed: UInt64)
-    case listen(address: String, flag: String, reason: String)
+    case listen(address: String, flag: AddressSource, reason: String)
     case descriptors(limit: Int, needed: Int)
 
     package var description: String {
@@ -22,12 +22,20 @@ package enum StartError: Error, CustomStringConvertible {
             "no space left on the device of \(path)\(free.map { ", \($0) bytes are free" } ?? ""): free \(needed) bytes "
                 + "there, or room for more files, but remove nothing in -wal-path and -sstable-dir, and start again"
         case .listen(let address, let flag, let reason):
-            "cannot listen on \(address) (\(flag)): \(reason)"
+            "cannot listen on \(address) (\(flag.name)): \(reason)" + (flag.advice.map { ". " + $0 } ?? "")
         case .descriptors(let limit, let needed):
             "the limit of \(limit) file descriptors is too low, at least \(needed) are needed: raise it (ulimit -n, or "
                 + "systemd's LimitNOFILE=)"
         }
     }
+}
+
+/// Where an address to listen on comes from.
+package struct AddressSource: Sendable {
+    /// Usually a flag.
+    let name: String
+    /// What to do if the node cannot listen there.
+    var advice: String?
 }
 
 /// Decides when a service manager may consider the node started. Until then the node delays other services, possibly

@@ -2,6 +2,8 @@
 import os
 import secrets
 
+from helpers import expect
+
 
 def shows_a_broken_link(page, cluster, images):
     """Stops the cluster's nodes, and starts them with secrets that make node2 reject only node3.
@@ -22,10 +24,12 @@ def shows_a_broken_link(page, cluster, images):
         node.start(cluster.nodes, [*cluster.flags, "-cluster-secret-file", file])
     cluster.wait_for_leader()
 
+    page.browser.resize(1280, 400)
     failure = f"node3 cannot reach node2 at 127.0.0.1:{cluster.nodes[1].replication}"
     # node2 cannot fetch the status of node3, which is running nevertheless.
     for node, diagnosis in zip(cluster.nodes, ["wrong secret", "the other direction works"], strict=False):
         page.browser.open(f"http://127.0.0.1:{node.api}/ui")
-        page.wait("#verdict h2", f"{failure} ({diagnosis}")
+        page.wait("#verdict", f"{failure} ({diagnosis}")
         page.wait("#verdict", "losing node1 would stop the cluster")
-        page.browser.screenshot(f"{images}/broken-link.png")
+        expect("not responding" in page.text("#verdict"), False)
+    page.browser.screenshot(f"{images}/broken-link.png")

@@ -87,8 +87,7 @@ import VikClient
         var cluster = Cluster()
         cluster.block(3, 2)
         let map = try cluster.map(from: 2)
-        #expect(try map.canRelay(cluster.report(of: 2), to: "n1"))
-        #expect(try !map.canRelay(cluster.report(of: 2), to: "n3"))
+        #expect(map.relays.map { "\($0.relay) to \($0.target)" } == ["n2 to n1"])
         #expect(
             try cluster.map(from: 1, 2).problems == [
                 "n3 cannot reach n2 at host2:1 (unheard). Losing n1 would stop the cluster."
@@ -197,9 +196,19 @@ import VikClient
         )
     }
 
+    @Test func reportIsFetchedOverALinkThatIsKnownToWork() throws {
+        var cluster = Cluster()
+        cluster.old = [1]
+        #expect(try cluster.map(from: 1, 2).relays.map(\.relay) == ["n2"])
+        #expect(try cluster.map(from: 1).relays.map(\.relay) == ["n1", "n1"])
+    }
+
     @Test func nodeThatHangsBehindOpenConnectionsIsAProblem() throws {
         var cluster = Cluster()
-        #expect(try cluster.map(from: 1, 2).problems == ["n3 does not respond to requests for its status."])
+        #expect(
+            try cluster.map(from: 1, 2).problems == [
+                "n3 does not report its status: it hangs, or a link has just broken."
+            ])
         cluster.fields[3] = ["stale": true, "trouble": "the node hangs"]
         let map = try cluster.map()
         #expect(map.problems == ["n3: the node hangs"] && map.notes == [] && !map.isComplete)

@@ -32,7 +32,7 @@ extension LinkMap {
             return report.currentPeers == nil ? report.trouble.map { "\(node.label): \($0)" } : nil
         }
         guard !others(than: node).contains(where: { isBroken(between: node, and: $0) }) else { return nil }
-        return "\(node.label) does not respond to requests for its status."
+        return "\(node.label) does not report its status: it hangs, or a link has just broken."
     }
 
     private func outage(of node: Node) -> String {

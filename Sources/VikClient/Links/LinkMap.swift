@@ -67,15 +67,14 @@ package struct LinkMap: Sendable {
         nodes.contains { node in node.report.map { $0.leaderId != nil } ?? !isDown(node) }
     }
 
-    /// The names of the nodes whose reports are missing.
-    package var unreported: [String] { nodes.filter { $0.report == nil }.compactMap(\.name) }
-
-    /// Whether the node that made `report` may be able to fetch the report of the node called `name`.
-    package func canRelay(_ report: NodeReport, to name: String) -> Bool {
-        guard let relay = nodes.first(where: { $0.report != nil && $0.name == report.nodeId }),
-            let target = nodes.first(where: { $0.name == name })
-        else { return false }
-        return !isBroken(between: relay, and: target)
+    /// For each missing report, the name of a node that has reported and may be able to fetch it.
+    package var relays: [(target: String, relay: String)] {
+        nodes.filter { $0.report == nil }.compactMap { target in
+            let candidates = nodes.filter { $0.report != nil && !isBroken(between: $0, and: target) }
+            let relay = candidates.first { link(from: $0, to: target) != nil } ?? candidates.first
+            guard let name = target.name, let relayName = relay?.report?.nodeId else { return nil }
+            return (name, relayName)
+        }
     }
 
     func others(than node: Node) -> [Node] { nodes.filter { $0.id != node.id } }

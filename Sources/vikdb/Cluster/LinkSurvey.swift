@@ -27,10 +27,8 @@ struct LinkSurvey: Sendable {
         let responses = await fetch((endpoints ?? db.endpoints).map { ($0, "/cluster/status") }, db)
         let direct = responses.compactMap { response in (try? response.result.get()).map { (response.endpoint, $0) } }
         guard !direct.isEmpty else { return LinkSurvey(failed: responses) }
-        let partial = LinkMap(direct.map(\.1))
-        let relays = partial.unreported.compactMap { name -> (APITarget, String)? in
-            guard let relay = direct.first(where: { partial.canRelay($0.1, to: name) }) else { return nil }
-            return (relay.0, ClusterAnswer.Member.path(of: name) + "/status")
+        let relays = LinkMap(direct.map(\.1)).relays.compactMap { target, relay -> (APITarget, String)? in
+            direct.first { $0.1.nodeId == relay }.map { ($0.0, ClusterAnswer.Member.path(of: target) + "/status") }
         }
         let relayed = await fetch(relays, db).compactMap { try? $0.result.get() }
         return LinkSurvey(LinkMap(direct.map(\.1) + relayed))

@@ -59,10 +59,11 @@ extension ProcessTests {
         @Test func statefulFirewallShowsAtTheNextConnection() throws {
             let network = try NetworkNamespaces(3)
             defer { extendLifetime(network) }
+            try network.makeFirewallStateful(of: 1)
             let cluster = try Self.startCluster(in: network)
             defer { extendLifetime(cluster) }
             let (sender, receiver) = (cluster.nodes[2], cluster.nodes[1])
-            try network.block(port: Self.replicationPort, of: 1, from: 2, sparesEstablished: true)
+            try network.block(port: Self.replicationPort, of: 1, from: 2)
             // The sender's status crosses the link, which proves that its connections still work.
             try poll(for: "a relayed status") {
                 try receiver.client().request("GET", "/cluster/members/node3/status").status == 200 ? () : nil

@@ -73,15 +73,18 @@ final class NetworkNamespaces: Sendable {
     }
 
     /// Makes the firewall of machine `number` drop what machine `other` sends to `port`.
-    ///
-    /// - Parameter sparesEstablished: whether open connections keep working, as with most firewalls.
-    func block(port: Int, of number: Int, from other: Int, sparesEstablished: Bool = false) throws {
-        let exception = sparesEstablished ? "ct state established accept;" : ""
-        let rules = "\(exception) ip saddr \(address(other)) tcp dport \(port) drop;"
-        try nft("table inet firewall { chain input { type filter hook input priority 0; \(rules) }; }", on: number)
+    func block(port: Int, of number: Int, from other: Int) throws {
+        try addRule("ip saddr \(address(other)) tcp dport \(port) drop", on: number)
     }
 
+    /// Exempts connections that are opened from now on from later rules, as most firewalls do.
+    func makeFirewallStateful(of number: Int) throws { try addRule("ct state established accept", on: number) }
+
     func openFirewall(of number: Int) throws { try nft("flush ruleset", on: number) }
+
+    private func addRule(_ rule: String, on number: Int) throws {
+        try nft("table inet firewall { chain input { type filter hook input priority 0; \(rule); }; }", on: number)
+    }
 
     private func nft(_ command: String, on number: Int) throws {
         let paths: [String] = ["/usr/sbin/nft", "/sbin/nft"]

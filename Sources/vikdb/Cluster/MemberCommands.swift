@@ -34,6 +34,23 @@ private struct MemberListResponse: Decodable {
     let members: [ClusterAnswer.Member]
 }
 
+extension VikClient {
+    /// Adds a member, or changes a member's address.
+    func addMember(_ nodeName: String, at address: String, isVoter: Bool) async throws {
+        struct Body: Encodable {
+            let nodeId: String
+            let address: String
+            let voter: Bool
+        }
+        let body = Body(nodeId: nodeName, address: address, voter: isVoter)
+        try await send(APIRequest(.post, "/cluster/members?forward=true", json: body))
+    }
+
+    func removeMember(_ nodeName: String) async throws {
+        try await send(APIRequest(.delete, ClusterAnswer.Member.path(of: nodeName) + "?forward=true"))
+    }
+}
+
 /// Help text shared by the commands below, which change the cluster.
 private let accessHelp = """
     You can send this command to any node, which forwards it to the leader. If that node has an -admin-addr, \
@@ -63,17 +80,10 @@ struct AddCommand: RemoteCommand {
 
     @OptionGroup var cluster: ClusterFlags
 
-    private struct Body: Encodable {
-        let nodeId: String
-        let address: String
-        let voter: Bool
-    }
-
     func run(_ db: VikClient) async throws {
         let members = try await db.send(APIRequest(.get, "/cluster/members"), for: MemberListResponse.self).members
         let before = members.first { $0.nodeId == nodeName }
-        let body = Body(nodeId: nodeName, address: "\(address)", voter: !isLearner)
-        try await db.send(APIRequest(.post, "/cluster/members?forward=true", json: body))
+        try await db.addMember(nodeName, at: "\(address)", isVoter: !isLearner)
         if let before, !HostPort.areSame(before.address, "\(address)") {
             try StandardOutput.write(
                 line: "\(nodeName) was a member at \(LogText.escaped(before.address)); its address is now \(address)")
@@ -109,7 +119,7 @@ struct RemoveCommand: RemoteCommand {
     @OptionGroup var cluster: ClusterFlags
 
     func run(_ db: VikClient) async throws {
-        try await db.send(APIRequest(.delete, ClusterAnswer.Member.path(of: nodeName) + "?forward=true"))
+        try await db.removeMember(nodeName)
     }
 }
 

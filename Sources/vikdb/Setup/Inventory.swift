@@ -1,0 +1,110 @@
+import VikWire
+
+/// The machines of a cluster, as `vikdb setup` knows them. It records what the operator asked for and what has been
+/// done, so that `finish` makes each change only once.
+struct Inventory: Codable, Equatable {
+    struct Node: Codable, Equatable {
+        enum State: String, Codable {
+            /// Named by `create`, in a cluster that `finish` has not yet seen running.
+            case founder
+            /// Named by `add`, and not yet a member.
+            case planned
+            case member
+            case removed
+        }
+
+        let name: String
+        /// The names in its certificate. Other nodes and `finish` use the first.
+        let hosts: [String]
+        let apiPort: Int
+        let replicationPort: Int
+        var state: State
+        /// The nodes to remove once this one votes.
+        var replaces: [String] = []
+
+        var replicationAddress: String { Inventory.address(hosts[0], replicationPort) }
+        var endpoint: String { "https://" + Inventory.address(hosts[0], apiPort) }
+
+        /// Whether both would listen on the same address.
+        func collides(with other: Node) -> Bool {
+            let sharesHost = HostPort.areSame(Inventory.address(hosts[0], 1), Inventory.address(other.hosts[0], 1))
+            return sharesHost
+                && !Set([apiPort, replicationPort]).isDisjoint(with: [other.apiPort, other.replicationPort])
+        }
+    }
+
+    static let currentVersion: Int = 1
+
+    private(set) var version: Int = currentVersion
+    /// Whether `finish` has enforced access tokens. From then on the mode is the operator's to change.
+    var isSecured: Bool = false
+    /// Removed nodes stay, so that no name is used twice.
+    var nodes: [Node] = []
+
+    /// The nodes that have not been removed.
+    var current: [Node] { nodes.filter { $0.state != .removed } }
+
+    /// The nodes that the cluster has once all planned changes are made.
+    var wanted: [Node] {
+        let replaced = Set(current.flatMap(\.replaces))
+        return current.filter { !replaced.contains($0.name) }
+    }
+
+    var hasStarted: Bool { !nodes.contains { $0.state == .founder } }
+
+    subscript(name: String) -> Node? { nodes.first { $0.name == name } }
+
+    /// Appends a node with the next name.
+    ///
+    /// - Throws: if it cannot run beside the other nodes.
+    mutating func append(
+        hosts: [String], apiPort: Int, replicationPort: Int, as state: Node.State, replacing replaced: Node? = nil
+    ) throws(CommandFailure) -> Node {
+        let name = (nodes.count + 1...Int.max).lazy.map { "node\($0)" }.first { [self] in self[$0] == nil }!
+        var node = Node(name: name, hosts: hosts, apiPort: apiPort, replicationPort: replicationPort, state: state)
+        // A node that is replaced before it has taken another's place passes that duty on.
+        if let replaced, replaced.state != .removed { node.replaces = [replaced.name] + replaced.replaces }
+        let others = wanted.filter { !node.replaces.contains($0.name) }
+        if let other = others.first(where: node.collides) {
+            let advice = state == .founder ? "name each machine once" : "to take its place, add -replace \(other.name)"
+            throw CommandFailure("\(other.name) is at \(hosts[0]) already: \(advice)", status: SetupStatus.usage)
+        }
+        if let other = others.first(where: { HostList.isLoopback($0.hosts[0]) != HostList.isLoopback(hosts[0]) }) {
+            throw CommandFailure(
+                "\(other.hosts[0]) and \(hosts[0]) cannot reach each other, because one is a loopback address",
+                status: SetupStatus.usage)
+        }
+        guard others.count < WireLimits.maxMembers else {
+            throw CommandFailure("a cluster has at most \(WireLimits.maxMembers) nodes", status: SetupStatus.usage)
+        }
+        nodes.append(node)
+        return node
+    }
+
+    /// What is wrong with an inventory that was edited by hand; nil if nothing is.
+    var problem: String? {
+        guard Set(nodes.map(\.name)).count == nodes.count else { return "two nodes have the same name" }
+        guard !wanted.isEmpty else { return "it lists no node" }
+        for node in nodes {
+            // The name becomes part of a path.
+            guard node.name.wholeMatch(of: /[A-Za-z0-9_-]{1,64}/) != nil else { return "\(node.name) is not a name" }
+            guard (try? HostList.parse(node.hosts.joined(separator: ","))) == node.hosts else {
+                return "the hosts of \(node.name) are not a list of host names and addresses"
+            }
+            guard [node.apiPort, node.replicationPort].allSatisfy((1...65_535).contains) else {
+                return "the ports of \(node.name) are not from 1 to 65535"
+            }
+        }
+        return nil
+    }
+
+    private static func address(_ host: String, _ port: Int) -> String {
+        host.contains(":") ? "[\(host)]:\(port)" : "\(host):\(port)"
+    }
+}
+
+/// The exit statuses of `vikdb setup`, besides 1 for any other failure.
+enum SetupStatus {
+    static let unfinished: Int32 = 4
+    static let usage: Int32 = 64
+}

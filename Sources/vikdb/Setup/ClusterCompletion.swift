@@ -1,0 +1,167 @@
+import VikClient
+import VikDB
+
+/// Brings a running cluster into the state that its inventory describes. Each step is decided from what the nodes
+/// report at that moment, so the work can be interrupted anywhere.
+struct ClusterCompletion {
+    private(set) var inventory: Inventory
+    /// What the operator should know, although nothing is left to do.
+    private(set) var warnings: [String] = []
+    private let directory: SetupDirectory
+    private var access: AdminConnection
+
+    private static let adminName: String = "admin"
+
+    init(_ directory: SetupDirectory) throws(CommandFailure) {
+        self.directory = directory
+        inventory = try directory.inventory()
+        let root = try directory.rootToken()
+        let admin = try directory.adminToken()
+        // Nodes log each use of the root token, so it comes second once there is another.
+        let tokens = inventory.isSecured ? [admin, root] : [root, admin]
+        access = try AdminConnection(
+            to: inventory.current, authorityFile: directory.path(SetupFiles.authority),
+            tokens: tokens.compactMap(\.self))
+    }
+
+    /// Makes the changes that are possible now.
+    ///
+    /// - Returns: what is still missing, as sentences; empty if the cluster is complete.
+    mutating func advance() async throws(CommandFailure) -> [String] {
+        do {
+            let obstacles = try await completeMembers()
+            if obstacles.isEmpty { try await secure() }
+            return obstacles
+        } catch let error as VikError {
+            if error.isDenial { access.tryNextToken() }
+            return [error.message]
+        } catch {
+            throw CommandFailure(error)
+        }
+    }
+
+    // MARK: Members
+
+    private mutating func completeMembers() async throws -> [String] {
+        let probes = await NodeProbes(of: inventory.current, access)
+        if probes.hasDenial { access.tryNextToken() }
+        guard let leader = await leaderStatus(probes), let members = leader.members else {
+            return await obstaclesToElection(probes)
+        }
+        try update { $0.observe(members) }
+        if let change = inventory.nextChange(members, waiting: probes.waiting) {
+            try await make(change, access.client(for: probes.withLeader))
+            return ["the members are changing"]
+        }
+        var obstacles = inventory.wanted.compactMap { probes.failures[$0.name] ?? obstacle(for: $0, members, probes) }
+        let links = await LinkSurvey.take(access.client(for: probes.withLeader))
+        obstacles += links.problems
+        if obstacles.isEmpty, !links.isComplete { obstacles.append("not every member has reported its links yet") }
+        return obstacles
+    }
+
+    private func leaderStatus(_ probes: NodeProbes) async -> ClusterAnswer? {
+        guard !probes.withLeader.isEmpty else { return nil }
+        let status = try? await access.client(for: probes.withLeader).clusterStatus()
+        return status?.isLeader == true ? status : nil
+    }
+
+    private func obstaclesToElection(_ probes: NodeProbes) async -> [String] {
+        let failures = inventory.wanted.compactMap { probes.failures[$0.name] }
+        // The links to a node that does not respond at all are down too, which would add nothing.
+        guard failures.isEmpty else { return failures }
+        let problems = await LinkSurvey.take(access.client(for: probes.responding)).problems
+        return problems.isEmpty ? ["the nodes have not elected a leader yet"] : problems
+    }
+
+    /// Why a node that responds does not yet serve as a member.
+    private func obstacle(for node: Inventory.Node, _ members: [ClusterAnswer.Member], _ probes: NodeProbes) -> String?
+    {
+        guard let member = node.entry(in: members) else {
+            return "\(node.name) has been a member, and was removed. To add it again, run: vikdb add \(node.name) "
+                + node.replicationAddress.shellQuoted
+        }
+        if probes.waiting.contains(node.name) {
+            return "\(node.name) has not reached any member: check that their replication ports are open to it, and "
+                + "that \(directory.path(SetupFiles.clusterSecret)) is the secret that they use"
+        }
+        if member.role == "learner-to-voter" { return "\(node.name) is catching up" }
+        if member.role == "learner", !node.replaces.isEmpty {
+            return "\(node.name) must vote before it replaces a node; run: vikdb promote \(node.name)"
+        }
+        guard let status = probes.statuses[node.name] else { return "\(node.name) has not reported yet" }
+        if let trouble = status.trouble { return "\(node.name): \(trouble)" }
+        return status.leaderId == nil ? "\(node.name) knows no leader" : nil
+    }
+
+    private mutating func make(_ change: Inventory.Change, _ db: VikClient) async throws {
+        switch change {
+        case .add(let node):
+            try await db.addMember(node.name, at: node.replicationAddress, isVoter: true)
+            try update { inventory in
+                let position = inventory.nodes.firstIndex(of: node)!
+                inventory.nodes[position].state = .member
+            }
+            try StandardOutput.write(line: "Added \(node.name).")
+        case .remove(let name):
+            try await db.removeMember(name)
+            try update { $0.completeReplacement(of: name) }
+            try StandardOutput.write(
+                line: "Removed \(name). If it still runs, stop it there with: sudo systemctl disable --now vikdb")
+        }
+    }
+
+    private mutating func update(_ change: (inout Inventory) -> Void) throws(CommandFailure) {
+        let before = inventory
+        change(&inventory)
+        if inventory != before { try directory.save(inventory) }
+    }
+
+    // MARK: Access tokens
+
+    private mutating func secure() async throws {
+        let db = access.client(for: inventory.wanted)
+        // A cluster without any token has been founded again from the same bundles.
+        let hasTokens = try await !db.tokens().isEmpty
+        if inventory.isSecured, hasTokens { return try await checkAccess(db) }
+        try update { $0.isSecured = false }
+        try await createAdminToken(db)
+        try await db.setTokenMode(.enforce)
+        try update { $0.isSecured = true }
+        try StandardOutput.write(line: "Created the admin token, and enforced access tokens.")
+    }
+
+    private func createAdminToken(_ db: VikClient) async throws {
+        // The secret is saved first, because the cluster cannot show it again.
+        let token = try directory.adminToken() ?? Self.adminName + "." + ClusterSecret.randomLine()
+        try directory.write(line: token, to: SetupDirectory.adminTokenFile)
+        let name = String(token.prefix { $0 != "." })
+        do {
+            try await db.createToken(name, allowing: ["admin"], secret: String(token.dropFirst(name.count + 1)))
+        } catch let error as VikError where error.code == .conflict || error.code == .badRequest {
+            throw CommandFailure(
+                "cannot create the token in \(directory.path(SetupDirectory.adminTokenFile)): \(error.message). If you "
+                    + "have the existing token, put it into that file. Otherwise run on a node: sudo vikdb token "
+                    + "delete \(name)")
+        }
+    }
+
+    /// The operator may have changed the mode or the admin token since they were set up, and that is not undone.
+    private mutating func checkAccess(_ db: VikClient) async throws {
+        warnings = []
+        if try await db.tokenMode() != .enforce {
+            warnings.append("the cluster is open to any client; to close it, run: vikdb token mode enforce")
+        }
+        var isValid = false
+        if let token = try directory.adminToken() {
+            do {
+                isValid = try await access.client(for: inventory.wanted, token: token).ownToken() != nil
+            } catch let error as VikError where error.isDenial {
+                isValid = false
+            }
+        }
+        guard !isValid else { return }
+        warnings.append(
+            "\(directory.path(SetupDirectory.adminTokenFile)) holds no valid token: put an admin token into it")
+    }
+}

@@ -26,6 +26,7 @@ def main():
     name = tool["commandName"]
     commands = [command for command in tool.get("subcommands", []) if is_shown(command)]
     commands += [tool_info(program, command) for command in unlisted]
+    commands += [nested for command in commands for nested in nested_commands(command)]
     # The command that runs when none is given.
     default = next((command for command in commands if command["commandName"] == tool.get("defaultSubcommand")), tool)
     commands = sorted((command for command in commands if command is not default), key=lambda it: it["commandName"])
@@ -52,6 +53,12 @@ def main():
 def tool_info(program, *command):
     dump = subprocess.run([program, *command, "--experimental-dump-help"], check=True, capture_output=True, text=True)
     return json.loads(dump.stdout)["command"]
+
+
+def nested_commands(command):
+    """A command's own subcommands, under names such as "setup create"."""
+    return [nested | {"commandName": f"{command['commandName']} {nested['commandName']}"}
+            for nested in command.get("subcommands", []) if is_shown(nested)]
 
 
 def version(program):

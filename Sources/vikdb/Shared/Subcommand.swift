@@ -54,7 +54,8 @@ struct AllCommands: ParsableCommand {
             CommandGroup(
                 name: "Cluster",
                 subcommands: [
-                    StatusCommand.self, HealthCommand.self, TopCommand.self, MembersCommand.self, AddCommand.self,
+                    SetupCommands.self, StatusCommand.self, HealthCommand.self, TopCommand.self, MembersCommand.self,
+                    AddCommand.self,
                     PromoteCommand.self, RemoveCommand.self, TransferCommand.self, TokenCommands.self,
                 ]),
             CommandGroup(
@@ -82,7 +83,20 @@ struct AllCommands: ParsableCommand {
     /// Nil if the arguments name no command.
     static func command(for arguments: [String]) -> (any ParsableCommand.Type)? {
         let name = areForNode(arguments) ? Flags.configuration.commandName : arguments[0]
-        return configuration.subcommands.first { $0.configuration.commandName == name }
+        let command = configuration.subcommands.first { $0.configuration.commandName == name }
+        let nested = command?.configuration.subcommands.first {
+            $0.configuration.commandName == arguments.dropFirst().first
+        }
+        return nested ?? command
+    }
+
+    /// The words that select the command, such as `setup create`.
+    private static func name(ofCommandIn arguments: [String]) -> String {
+        guard !areForNode(arguments) else { return "run" }
+        guard let name = command(for: arguments)?.configuration.commandName, name != arguments[0] else {
+            return arguments[0]
+        }
+        return arguments[0] + " " + name
     }
 
     private static let names = configuration.subcommands.compactMap { $0.configuration.commandName } + ["help"]
@@ -120,7 +134,7 @@ struct AllCommands: ParsableCommand {
         } catch {
             if exitCode(for: error).isSuccess { end(after: error) }
             try settings?.requireKnownFlags()
-            let name = areForNode(arguments) ? "run" : arguments[0]
+            let name = name(ofCommandIn: arguments)
             // The parser may report a missing argument when the real cause is a misspelled flag.
             let message = misspelledFlag(in: arguments) ?? message(for: error)
             let origin = settings?.origin(of: message).map { "\($0): " } ?? ""

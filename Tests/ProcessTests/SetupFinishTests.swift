@@ -1,0 +1,89 @@
+import Testing
+import VikTestSupport
+
+extension ProcessTests {
+    @Suite struct SetupFinishTests {
+        @Test func finishNamesTheMissingNodeAndSucceedsOnceItRuns() throws {
+            let setup = try LoopbackSetup()
+            try setup.start("node1", "node2")
+            let early = try setup.shell.run("vikdb setup finish prod -timeout 1s")
+            #expect(early.exit == .code(4))
+            #expect(early.errors.contains("node3: cannot connect"), "\(early.errors)")
+            #expect(early.errors.contains("open to any client"))
+            #expect(try setup.shell.run("vikdb setup add prod 127.0.0.4").exit == .code(1))
+
+            try setup.start("node3")
+            // The environment is that of another cluster.
+            try setup.succeed("VIKDB_TOKEN=a.b VIKDB_ENDPOINTS=127.0.0.1:1 vikdb setup finish prod -timeout 100s")
+            #expect(try setup.administer("token self") == "admin\tadmin\n")
+            let anonymous = try setup.shell.run(". prod/admin.env; VIKDB_TOKEN_FILE= vikdb get key -timeout 60s")
+            #expect(anonymous.exit == .code(5), "\(anonymous.errors)")
+        }
+
+        @Test func interruptedFinishKeepsItsAdminToken() throws {
+            let setup = try LoopbackSetup(hosts: "127.0.0.1")
+            try setup.start("node1")
+            try setup.succeed("cp prod/inventory.json unfinished")
+            try setup.finish()
+            try setup.administer("token mode off")
+            try setup.succeed("cp prod/admin.token first; cp unfinished prod/inventory.json; rm prod/admin.env")
+            try setup.finish()
+            try setup.succeed("cmp first prod/admin.token")
+            #expect(try setup.administer("token mode") == "enforce\n")
+        }
+
+        @Test func repeatedFinishUndoesNoChangeOfTokensButWarns() throws {
+            let setup = try LoopbackSetup(hosts: "127.0.0.1")
+            try setup.start("node1")
+            try setup.finish()
+            try setup.administer("token create other -allow admin")
+            try setup.administer("token mode observe")
+            try setup.administer("token delete admin")
+            let again = try setup.finish()
+            #expect(again.errors.contains("open to any client"), "\(again.errors)")
+            #expect(again.errors.contains("holds no valid token"))
+            #expect(try setup.administer("token mode -token-file prod/root.token") == "observe\n")
+        }
+
+        @Test func finishNeverBringsBackARemovedMember() throws {
+            let setup = try LoopbackSetup(hosts: "127.0.0.1")
+            try setup.start("node1")
+            try setup.finish()
+            try setup.succeed("vikdb setup add prod 127.0.0.2; cp prod/inventory.json planned")
+            try setup.start("node2")
+            try setup.finish()
+            #expect(try setup.administer("members") == "node1\nnode2\n")
+
+            try setup.administer("remove node2")
+            try setup.finish()
+            #expect(try setup.administer("members") == "node1\n")
+
+            // As if finish had been interrupted just after adding it.
+            let interrupted = try setup.shell.run("cp planned prod/inventory.json; vikdb setup finish prod -timeout 2s")
+            #expect(interrupted.exit == .code(4))
+            #expect(try setup.administer("members") == "node1\n")
+        }
+
+        @Test func nodeIsReplacedOnlyOnceItsSuccessorRuns() throws {
+            let setup = try LoopbackSetup()
+            try setup.start("node1", "node2", "node3")
+            try setup.finish()
+            try setup.administer("put key value")
+            let unasked = try setup.shell.run("vikdb setup add prod 127.0.0.2")
+            #expect(unasked.errors.contains("-replace node2"), "\(unasked.errors)")
+
+            // The first host is a typo, and the second is the old node's own.
+            try setup.succeed("vikdb setup add prod 127.0.0.22 -replace node2")
+            try setup.succeed("vikdb setup add prod 127.0.0.2 -replace node4")
+            let early = try setup.shell.run("vikdb setup finish prod -timeout 1s")
+            #expect(early.exit == .code(4))
+            #expect(try setup.administer("members") == "node1\nnode2\nnode3\n")
+
+            setup.kill("node2")
+            try setup.start("node5")
+            try setup.finish()
+            #expect(try setup.administer("members") == "node1\nnode3\nnode5\n")
+            #expect(try setup.administer("get key -endpoints https://127.0.0.2:\(setup.apiPort)").hasPrefix("value"))
+        }
+    }
+}

@@ -26,9 +26,17 @@ struct ClusterFlags: ParsableArguments {
         try settings().clientOfEach()
     }
 
-    /// The flags, with defaults from the environment.
+    /// The flags, with defaults from the environment; or without any of those, the node installed on this machine.
     private func settings() throws(CommandFailure) -> ConnectionSettings {
-        ConnectionSettings(endpoints: try targets(), flags: given.credentials)
+        if !hasConnectionSetting, let node = InstalledNode() { return node.connection }
+        return ConnectionSettings(endpoints: try targets(), flags: given.credentials)
+    }
+
+    /// Any of them may be meant for another cluster than the one that this machine belongs to.
+    private var hasConnectionSetting: Bool {
+        let hasFlag = endpoints != nil || given.credentials.hasTLSFlag || given.credentials.tokenFile != nil
+        let variables = ["ENDPOINTS", "TLS_CA_FILE", "TLS_CERT_FILE", "TLS_KEY_FILE", "TOKEN", "TOKEN_FILE"]
+        return hasFlag || variables.contains { ConnectionSettings.variable("VIKDB_" + $0) != nil }
     }
 
     private func targets() throws(CommandFailure) -> [APITarget] {

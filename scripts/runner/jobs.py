@@ -15,7 +15,7 @@ COMPUTING_FOLDERS = ("RaftTests", "SimulationTests", "StoreTests", "VikWireTests
 SLOWEST_JOB = "VikDBTests/Gateway/API"
 SLOW_JOBS = re.compile(
     r"ContinuousBackup|SnapshotCatchUp|Recipe|Membership|SwiftClient|BackupAndRecovery|StorageBenchmark|Lock|Undo"
-    r"|VikDBTests|test_lock|Deployment|NetworkRoute"
+    r"|VikDBTests|test_lock|Deployment|NetworkRoute|SetupMachine"
 )
 SWIFT_SUMMARY = re.compile(r"^.{0,4}Test run with ([1-9]\d*) test", re.MULTILINE)
 PYTEST_SUMMARY = re.compile(r"^(?:\d+ failed, )?([1-9]\d*) passed", re.MULTILINE)

@@ -113,9 +113,9 @@ step "upgrade"
 checksums=$(inside sha256sum "$settings" "$secret")
 dpkg-deb --raw-extract "$root/tmp/vikdb.deb" "$root/tmp/newer"
 sed -i 's/^Version: .*/&+newer/' "$root/tmp/newer/DEBIAN/control"
-echo "# A new setting." >>"$root/tmp/newer$settings"
+echo "# A new setting." >>"$root/tmp/newer/usr/share/vikdb/vikdb.conf"
 dpkg-deb --build --root-owner-group -Znone "$root/tmp/newer" "$root/tmp/newer.deb"
-apt -o Dpkg::Options::=--force-confold install /tmp/newer.deb
+apt install /tmp/newer.deb
 expect "$checksums" sha256sum "$settings" "$secret"
 start_node
 expect hello vikdb get greeting
@@ -131,8 +131,26 @@ apt purge vikdb
 expect_gone /etc/vikdb
 expect "vikdb:vikdb 750" stat -c "%U:%G %a" "$data"
 
-step "install again, remove, and purge with the data"
+step "install again, and set up a node: the standalone node's data is in the way"
 apt install /tmp/vikdb.deb
+inside vikdb setup create /tmp/prod 127.0.0.1 -api-port 21180 -replication-port 21181
+if inside vikdb setup install /tmp/prod/node1.bundle; then
+    echo "FAILED: the bundle was installed over a standalone node's data" >&2
+    exit 1
+fi
+rm -r "$root$data/wal" "$root$data/sstables"
+inside vikdb setup install /tmp/prod/node1.bundle
+start_node
+inside vikdb setup finish /tmp/prod
+expect enforce env -u VIKDB_ENDPOINTS vikdb token mode
+stop_node
+
+step "upgrade that node"
+checksums=$(inside sha256sum "$settings" "$secret")
+apt install /tmp/newer.deb
+expect "$checksums" sha256sum "$settings" "$secret"
+
+step "remove, and purge with the data"
 apt remove vikdb
 inside debconf-set-selections <<<"vikdb vikdb/remove-data boolean true"
 apt purge vikdb

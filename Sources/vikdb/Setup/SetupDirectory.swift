@@ -118,7 +118,7 @@ final class SetupDirectory {
         let rootToken = try rootToken()
         for node in nodes {
             let hosts = node.hosts + Self.localHosts.filter { !node.hosts.contains($0) }
-            let files = authority.sign(names: hosts, validDays: validDays)
+            let files = authority.chained(authority.sign(names: hosts, validDays: validDays))
             // A node that joins can never found a second cluster, even if its bundle is installed on an empty disk.
             let others = inventory.current.filter { $0.state == .member && !$0.collides(with: node) }
             let founders = node.state == .founder ? inventory.nodes : [node]

@@ -126,6 +126,7 @@ let package = Package(
             name: "VikClientTests",
             dependencies: ["VikClient", "VikTestSupport", nioCore, nioPosix, nioSSL, nioHTTP1, logging],
             swiftSettings: tests),
+        .testTarget(name: "VikBenchTests", dependencies: ["VikBench", nioCore], swiftSettings: tests),
         .testTarget(
             name: "SimulationTests",
             dependencies: ["VikDB", "VikWire", "VikSimulator", "VikTestSupport", nioCore, logging], swiftSettings: tests

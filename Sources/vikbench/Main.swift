@@ -1,10 +1,16 @@
 import ArgumentParser
 import Glibc
+import VikCommandLine
 
 /// `vikbench storage …` runs ``StorageCommand``, anything else ``ClusterCommand``.
 @main
 enum Main {
+    static let version: String = "vikbench \(Release.version)"
+
     static func main() {
+        // A closed pipe must be an error that lets the temporary files be removed.
+        signal(SIGPIPE, SIG_IGN)
+        fillStandardStreams()
         let arguments = CommandLine.arguments.dropFirst()
         if arguments.first == "storage" {
             run(StorageCommand.self, Array(arguments.dropFirst()))
@@ -13,16 +19,26 @@ enum Main {
         }
     }
 
+    /// A node's file could otherwise get the descriptor of a closed stream, and the report with it. Writes still fail.
+    private static func fillStandardStreams() {
+        for descriptor in [STDIN_FILENO, STDOUT_FILENO, STDERR_FILENO] where fcntl(descriptor, F_GETFD, 0) < 0 {
+            _ = open("/dev/null", O_RDONLY)
+        }
+    }
+
     private static func run<Command: ParsableCommand>(_ type: Command.Type, _ arguments: [String]) {
         do {
-            var command = try Command.parse(arguments)
-            try command.run()
+            do {
+                var command = try Command.parse(arguments)
+                try command.run()
+            } catch  where Command.exitCode(for: error).isSuccess {
+                try OutputFile.standardOutput.write(Command.fullMessage(for: error) + "\n")
+            }
         } catch {
             let code = Command.exitCode(for: error)
-            if code.isSuccess { Command.exit(withError: error) }
             let program = Command.configuration.commandName ?? "vikbench"
             let help = code == .validationFailure ? " (\(program) --help lists the flags)" : ""
-            printError("vikbench: \(Command.message(for: error))\(help)")
+            printNotice(Command.message(for: error) + help)
             Glibc.exit(code.rawValue)
         }
     }

@@ -115,7 +115,7 @@ extension ProcessTests {
         private static let startedNodes: [Int] = Repetitions.choose(sample: [2], exhaustive: [1, 2, 3])
 
         /// No node outlives the benchmark, even if the node is still starting or the benchmark cannot clean up.
-        @Test(arguments: [SIGINT, SIGKILL], startedNodes)
+        @Test(arguments: [SIGINT, SIGHUP, SIGKILL], startedNodes)
         func noNodeOutlivesTheBenchmark(_ signal: Int32, started: Int) throws {
             let directory = TemporaryDirectory()
             defer { extendLifetime(directory) }
@@ -129,12 +129,12 @@ extension ProcessTests {
             }
             run.signal(signal)
             let exit = try run.wait()
-            #expect(exit == (signal == SIGINT ? .code(128 + SIGINT) : .signal(SIGKILL)))
+            #expect(exit == (signal == SIGKILL ? .signal(SIGKILL) : .code(128 + signal)))
             _ = try poll(for: "the nodes' end") { nodes(in: directory.path) == 0 ? true : nil }
             // A node that was being spawned takes a moment to show its flags.
             usleep(200_000)
             #expect(nodes(in: directory.path) == 0)
-            if signal == SIGINT {
+            if signal != SIGKILL {
                 #expect(try FileManager.default.contentsOfDirectory(atPath: directory.path) == [])
             }
         }
@@ -188,6 +188,9 @@ extension ProcessTests {
             (["--processes", "--vikdb", "/nowhere"], "/nowhere"),
             (["--processes", "--nodes", "2", "--kill-leader", "1"], "3 nodes"),
             (["--target", "http://localhost:1", "--processes"], "--target"),
+            (["--ops", "5", "--duration", "1s"], "only one"), (["--reads", "100"], "0 to 99"),
+            (["--prefix", "a/"], "requires --target"), (["--target", "localhost:1", "--prefix", "a\nb"], "printable"),
+            (["--value-size", "2MiB"], "1MiB"), (["--json", "-", "--report", "-"], "different files"),
         ])
         func invalidFlagIsAOneLineUsageError(_ flags: [String], _ named: String) throws {
             let run = try Finished(Program.vikbench, flags)

@@ -22,5 +22,5 @@ class EtcdNode(Node):
             return False
 
 
-def etcd_cluster(parent, count=3):
-    return Cluster(parent, count=count, node=EtcdNode, program="etcd")
+def etcd_cluster(parent, count=3, program="etcd"):
+    return Cluster(parent, count=count, node=EtcdNode, program=program)

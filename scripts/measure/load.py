@@ -52,8 +52,8 @@ def cpu_seconds(nodes):
     return total / TICKS
 
 
-def wrk_cpu_seconds():
-    """The CPU time of exited children. No other child exits while wrk runs, so the increase is wrk's."""
+def client_cpu_seconds():
+    """The CPU time of exited children. No other child exits while the client runs, so the increase is its own."""
     usage = resource.getrusage(resource.RUSAGE_CHILDREN)
     return usage.ru_utime + usage.ru_stime
 
@@ -63,14 +63,19 @@ def run(cluster, node, lua, connections, seconds):
     path = f"{cluster.directory}/requests.lua"
     with open(path, "w", encoding="ascii") as file:
         file.write(lua)
-    nodes_before, wrk_before = cpu_seconds(cluster.nodes), wrk_cpu_seconds()
-    output = subprocess.run(
-        ["wrk", "-t1", f"-c{connections}", f"-d{seconds}s", "-s", path, f"http://127.0.0.1:{node.api}"],
-        stdout=subprocess.PIPE, text=True, check=True).stdout
-    nodes_cpu, wrk_cpu = cpu_seconds(cluster.nodes) - nodes_before, wrk_cpu_seconds() - wrk_before
+    command = ["wrk", "-t1", f"-c{connections}", f"-d{seconds}s", "-s", path, f"http://127.0.0.1:{node.api}"]
+    return run_client(cluster, node, command)
+
+
+def run_client(cluster, node, command):
+    """The same figures for any client whose last line is like that of REPORT."""
+    nodes_before, client_before = cpu_seconds(cluster.nodes), client_cpu_seconds()
+    output = subprocess.run(command, stdout=subprocess.PIPE, text=True, check=True).stdout
+    nodes_cpu, client_cpu = cpu_seconds(cluster.nodes) - nodes_before, client_cpu_seconds() - client_before
     report = json.loads(output.splitlines()[-1])
     if report["failed"] or not report["requests"]:
         raise SystemExit(f"requests to {node.label} failed:\n{output}")
     return {
         "a second": report["requests"] / report["us"] * 1e6, "p50, us": report["p50"], "p99, us": report["p99"],
-        "CPU us, all nodes": nodes_cpu / report["requests"] * 1e6, "CPU us, wrk": wrk_cpu / report["requests"] * 1e6}
+        "CPU us, all nodes": nodes_cpu / report["requests"] * 1e6,
+        "CPU us, client": client_cpu / report["requests"] * 1e6}

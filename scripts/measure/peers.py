@@ -2,20 +2,23 @@
 """Compares VikDB with other systems on this machine, in alternating runs, and prints a Markdown table for each part:
   commits   in-process commits with 1 to 1,000 clients; one client is compared with floor.c
   tails     in-process tail latency, in an open loop at 70 % of the peak of 64 clients
-  puts      HTTP puts with 1, 32 and 256 connections, on three nodes and on one, against etcd's JSON gateway
-  gets      linearizable HTTP gets at the leader and at a follower, against etcd's JSON gateway
+  puts      HTTP puts with 1, 32 and 256 connections on three nodes, against etcd's JSON gateway and its gRPC
+  one-node  the same on one node
+  gets      linearizable HTTP gets at the leader and at a follower, against the same two
   new-keys  three million puts of new keys, against a million puts on 100,000 keys (--long)
   storage   the log and the engine, against RocksDB (--storage)
-CPU time is per operation, summed over all nodes and any in-process clients.
+CPU time is per operation, summed over all nodes and any in-process clients. Other clients are counted separately,
+because they differ: wrk for HTTP, and etcd's Go client, with that many requests on one connection, for gRPC.
 
     make build
-    scripts/measure/peers.py                        about ten minutes, the median of 3 runs
+    scripts/measure/peers.py                        about a quarter of an hour, the median of 3 runs
     scripts/measure/peers.py --long --storage       all parts
     scripts/measure/peers.py --compare ../earlier   also measures `vikdb` and `vikbench` from that directory
+    scripts/measure/peers.py --etcd ~/etcd/etcd     measures that etcd instead of the one on the PATH
     scripts/measure/peers.py --quick                a smoke test that takes a minute or two
 
 Needs `./vikdb`, `./vikbench` and an otherwise idle machine. Skips measurements whose programs are missing (Debian:
-etcd-server, wrk, rocksdb-tools, build-essential). Leaves nothing behind.
+etcd-server, wrk, golang-go, golang-etcd-server-dev, rocksdb-tools, build-essential). Leaves nothing behind.
 """
 import argparse
 import json
@@ -33,10 +36,13 @@ from etcd import etcd_cluster
 from table import print_head, print_results, print_row
 
 OURS, EARLIER, ETCD, FLOOR = "VikDB", "earlier", "etcd", "floor"
-WRK, ROCKSDB = "wrk", "RocksDB"
+GATEWAY, GRPC = "etcd, JSON gateway", "etcd, gRPC"
+WRK, ROCKSDB, GO = "wrk", "RocksDB", "Go"
+# Where Debian's packages put Go sources.
+GOPATH = "/usr/share/gocode"
 # The executable that each needs, and the Debian package that provides it.
 PACKAGES = {FLOOR: ("cc", "build-essential"), ETCD: ("etcd", "etcd-server"), WRK: ("wrk", "wrk"),
-            ROCKSDB: ("db_bench", "rocksdb-tools")}
+            ROCKSDB: ("db_bench", "rocksdb-tools"), GO: ("go", "golang-go, golang-etcd-server-dev")}
 # Nodes, clients, and enough puts for a few seconds.
 COMMITS = {
     "1 client": (3, 1, 4_000),
@@ -50,16 +56,15 @@ NEW_KEYS = {
     "3 million puts of new keys": (3_000_000, 3_000_000),
     "a million puts on 100,000 keys": (100_000, 1_000_000),
 }
-# Nodes and connections.
-PUTS = {f"{connections} connection{'s' * (connections > 1)}{', one node alone' * (nodes == 1)}": (nodes, connections)
-        for nodes in (3, 1) for connections in (1, 32, 256)}
+PUTS = {f"{connections} connection{'s' * (connections > 1)}": connections for connections in (1, 32, 256)}
 GETS = {"at the leader": True, "at a follower": False}
 VIKDB_GET = ("GET", 'path = "/kv/" .. key(all)')
 ETCD_GET = ("POST", """path = "/v3/kv/range" body = '{"key":"' .. key(all) .. '"}'""")
 
 
 def has(peer):
-    return shutil.which(PACKAGES[peer][0]) is not None
+    has_sources = peer != GO or os.path.isdir(f"{GOPATH}/src/go.etcd.io/etcd/clientv3")
+    return has_sources and shutil.which(PACKAGES[peer][0]) is not None
 
 
 def say(text):
@@ -160,39 +165,55 @@ def measure_new_keys(options):
                 [tuple(NEW_KEYS)])
 
 
-def over_http(options, side, nodes, connections, requests, keys=load.KEYS, at_leader=True):
+def grpc_program(options):
+    program = f"{options.scratch}/etcd-grpc"
+    if not os.path.exists(program):
+        say("building the gRPC client")
+        output_of(["go", "build", "-o", program, f"{ROOT}/scripts/measure/etcd-grpc.go"],
+                  GO111MODULE="off", GOPATH=GOPATH, GOCACHE=os.environ.get("GOCACHE", f"{options.scratch}/go-cache"))
+    return program
+
+
+def send(options, side, cluster, node, operation, connections, keys, seconds):
+    """Runs the side's client with "put" or "get"."""
+    if side == GRPC:
+        command = [grpc_program(options), f"127.0.0.1:{node.api}", operation, connections, keys, seconds]
+        return load.run_client(cluster, node, list(map(str, command)))
+    put, get = (load.ETCD_PUT, ETCD_GET) if side == GATEWAY else (load.VIKDB_PUT, VIKDB_GET)
+    lua = load.script(put if operation == "put" else get, keys, "in order")
+    return load.run(cluster, node, lua, connections, seconds)
+
+
+def over_network(options, side, nodes, connections, operation, keys=load.KEYS, at_leader=True):
     """Starts fresh nodes for each run, so that another side's idle nodes do not compete for CPU."""
-    put, request = (load.script(request, keys, "in order") for request in requests)
-    cluster = (etcd_cluster(options.scratch, nodes) if side == ETCD else
+    cluster = (etcd_cluster(options.scratch, nodes, PACKAGES[ETCD][0]) if side in (GATEWAY, GRPC) else
                Cluster(options.scratch, count=nodes, program=f"{options.builds[side]}/vikdb"))
     with cluster:
         leader = cluster.wait_for_leader()
         node = leader if at_leader else next(node for node in cluster.nodes if node is not leader)
         # The warm-up, which also writes the keys that the gets read.
-        load.run(cluster, leader, put, connections, 1)
-        return load.run(cluster, node, request, connections, options.seconds)
+        send(options, side, cluster, leader, "put", connections, keys, 1)
+        return send(options, side, cluster, node, operation, connections, keys, options.seconds)
 
 
-def http_sides(options):
-    return [*options.builds, *([ETCD] if has(ETCD) else [])]
+def network_sides(options):
+    return [*options.builds, *([GATEWAY] if has(ETCD) else []), *([GRPC] if has(ETCD) and has(GO) else [])]
 
 
-def measure_puts(options):
+def measure_puts(options, nodes=3):
     def measure(work, side):
-        put = load.ETCD_PUT if side == ETCD else load.VIKDB_PUT
-        return over_http(options, side, *PUTS[work], (put, put))
+        return over_network(options, side, nodes, PUTS[work], "put")
 
-    print_results("Puts over HTTP", take_turns(options, PUTS, http_sides(options), measure))
+    title = "Puts on one node" if nodes == 1 else "Puts"
+    print_results(title, take_turns(options, PUTS, network_sides(options), measure))
 
 
 def measure_gets(options):
     def measure(work, side):
-        requests = (load.ETCD_PUT, ETCD_GET) if side == ETCD else (load.VIKDB_PUT, VIKDB_GET)
         # Few enough to be written by the warm-up.
-        return over_http(options, side, 3, 32, requests, keys=500, at_leader=GETS[work])
+        return over_network(options, side, 3, 32, "get", keys=500, at_leader=GETS[work])
 
-    results = take_turns(options, GETS, http_sides(options), measure)
-    print_results("Linearizable gets over HTTP, 32 connections", results)
+    print_results("Linearizable gets, 32 connections", take_turns(options, GETS, network_sides(options), measure))
 
 
 def measure_storage(options):
@@ -205,13 +226,14 @@ def measure_storage(options):
         print_row(row)
 
 
-# For each part: its function, its required program, and its optional peer.
+# For each part: its function, its required program, and its optional ones.
 PARTS = {
     "commits": (measure_commits, None, FLOOR),
     "tails": (measure_tails, None, None),
     "new-keys": (measure_new_keys, None, None),
-    "puts": (measure_puts, WRK, ETCD),
-    "gets": (measure_gets, WRK, ETCD),
+    "puts": (measure_puts, WRK, ETCD, GO),
+    "one-node": (lambda options: measure_puts(options, nodes=1), WRK, ETCD, GO),
+    "gets": (measure_gets, WRK, ETCD, GO),
     "storage": (measure_storage, ROCKSDB, None),
 }
 
@@ -239,22 +261,23 @@ def print_facts(options):
 def print_programs(options):
     peers = [peer for peer in PACKAGES if any(peer in PARTS[part] for part in options.parts)]
     versions = [version(name, f"{directory}/vikdb", "-version") for name, directory in options.builds.items()]
-    versions += [version(peer, PACKAGES[peer][0], "-v" if peer == WRK else "--version")
+    versions += [version(peer, PACKAGES[peer][0], {WRK: "-v", GO: "version"}.get(peer, "--version"))
                  for peer in peers if has(peer) and peer != FLOOR]
     print(f"- {', '.join(versions)}")
     for program, package in (PACKAGES[peer] for peer in peers if not has(peer)):
-        print(f"- **`{program}` is missing** (Debian: {package}), so the measurements that need it are skipped")
+        print(f"- **`{program}` is missing or incomplete** (Debian: {package}), so the measurements that need it are skipped")
 
 
 def parse():
     parser = argparse.ArgumentParser(
         description=__doc__.split("\n\n", maxsplit=1)[0], formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--runs", type=int, default=3)
-    parser.add_argument("--seconds", type=int, default=4, help="duration of each HTTP run")
+    parser.add_argument("--seconds", type=int, default=4, help="duration of each run over HTTP or gRPC")
     parser.add_argument("--long", action="store_true", help="also measure new keys, which takes minutes")
     parser.add_argument("--storage", action="store_true", help="also run scripts/compare-storage.sh")
     parser.add_argument("--only", nargs="+", choices=PARTS, metavar="PART", help=f"any of {', '.join(PARTS)}")
     parser.add_argument("--compare", type=os.path.abspath, metavar="DIR", help="also measure the build in DIR")
+    parser.add_argument("--etcd", metavar="PROGRAM", help="the etcd to measure (default: the one on the PATH)")
     parser.add_argument("--quick", action="store_true", help="one short run of everything")
     parser.add_argument("--dir", type=os.path.abspath, help="where the nodes' files go (default: $TMPDIR or /tmp)")
     options = parser.parse_args()
@@ -265,6 +288,10 @@ def parse():
         parser.error("--runs and --seconds must be at least 1")
     if options.dir and not os.path.isdir(options.dir):
         parser.error(f"no such directory: {options.dir}")
+    if options.etcd:
+        PACKAGES[ETCD] = (options.etcd, PACKAGES[ETCD][1])
+        if not has(ETCD):
+            parser.error(f"cannot find the executable {options.etcd}")
     options.builds = {OURS: ROOT}
     if options.compare:
         options.builds[EARLIER] = options.compare
@@ -283,7 +310,7 @@ def main():
     with tempfile.TemporaryDirectory(prefix="vik-peers-", dir=options.dir) as options.scratch:
         print_facts(options)
         for part in options.parts:
-            measure, needed, _ = PARTS[part]
+            measure, needed, *_ = PARTS[part]
             if not needed or has(needed):
                 measure(options)
 

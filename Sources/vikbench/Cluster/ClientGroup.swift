@@ -10,7 +10,7 @@ final class ClientGroup<System: SystemUnderTest> {
 
     init(_ plan: ClusterPlan, makeSystem: @escaping @Sendable (Workload, any EventLoop) -> System) throws {
         let eventLoop = group.next()
-        let workload = Workload(valueSize: plan.valueSize, seed: plan.seed)
+        let workload = Workload(valueSize: plan.valueSize, seed: plan.seed, folder: plan.keyFolder)
         self.eventLoop = eventLoop
         (system, session) = try eventLoop.submit {
             let system = makeSystem(workload, eventLoop)
@@ -23,18 +23,15 @@ final class ClientGroup<System: SystemUnderTest> {
         try? group.syncShutdownGracefully()
     }
 
-    /// - Parameter rate: puts per second of an open loop, or nil for a closed loop.
-    func put(_ operations: Int, clients: Int, rate: Int?, label: String) throws -> RunFigures {
-        try eventLoop.flatSubmit { [session] in
-            session.value.put(operations, clients: clients, rate: rate, label: label)
-        }.wait()
+    func run(_ length: RunLength, clients: Int, label: String) throws -> RunFigures {
+        try eventLoop.flatSubmit { [session] in session.value.run(length, clients: clients, label: label) }.wait()
     }
 
-    func readBack(nodes: Int) throws -> [ReadBackFigures] {
-        try (0..<nodes).map { node in
-            try eventLoop.flatSubmit { [session] in
-                session.value.readBack(node: node, label: "reading back at node \(node + 1) of \(nodes)")
-            }.wait()
-        }
+    func readBack(node: Int, label: String) throws -> ReadBackFigures {
+        try eventLoop.flatSubmit { [session] in session.value.readBack(node: node, label: label) }.wait()
+    }
+
+    func acknowledgedKeys() throws -> Int {
+        try eventLoop.submit { [session] in session.value.acknowledgedKeys }.wait()
     }
 }

@@ -5,19 +5,25 @@ import NIOCore
 ///
 /// In a *closed* loop a client starts its next operation when the previous one completes. In an *open* loop a ``Pace``
 /// schedules the operations, and latency counts from the due time even if the operation starts late. A pause therefore
-/// shows in every operation that was due during it (Gil Tene, "coordinated omission").
+/// shows in every operation that was due during it (Gil Tene, "coordinated omission"). So does an outage, because a
+/// client retries a failed operation, and its latency includes all attempts.
 ///
-/// The loop creates no task and allocates nothing per operation, so it barely affects the measurement.
+/// A closed loop creates no task and allocates nothing per operation, so it barely affects the measurement.
 final class ClientLoop<Source: OperationSource> {
     private struct Client {
         var operation: Operation?
-        var started = NIODeadline.now()
+        var started: NIODeadline = .distantPast
+        var firstFailure: NIODeadline?
+        /// Set while the client waits to make an attempt.
+        var timer: Scheduled<Void>?
     }
 
     let source: Source
-    /// Nanoseconds from an operation's start (in an open loop, its due time) to its success.
-    private(set) var latency = Latencies(highestTrackableValue: 600_000_000_000)
+    private(set) var record = RunRecord()
     private(set) var timeline = Timeline()
+    /// Why the loop ended before its source did.
+    private(set) var stopReason: String?
+    private let retries: RetryPolicy
     private let system: any SystemUnderTest
     private let eventLoop: any EventLoop
     private let progress: ProgressLine?
@@ -25,15 +31,16 @@ final class ClientLoop<Source: OperationSource> {
     private let ended: EventLoopPromise<Void>
     private var clients: [Client]
     private var activeClients: Int
-    private var completedOperations = 0
-    private var watch = Watch()
-    private var began = NIODeadline.now()
+    private var began: NIODeadline = .distantPast
+    private var lastSuccess: NIODeadline = .distantPast
+    private var lastFailure: (time: NIODeadline, cause: String) = (.distantPast, "")
 
     init(
-        _ source: Source, clients: Int, pace: Pace? = nil, system: any SystemUnderTest, eventLoop: any EventLoop,
-        progress: ProgressLine?
+        _ source: Source, clients: Int, pace: Pace? = nil, _ retries: RetryPolicy, system: any SystemUnderTest,
+        eventLoop: any EventLoop, progress: ProgressLine?
     ) {
         self.source = source
+        self.retries = retries
         self.system = system
         self.eventLoop = eventLoop
         self.progress = progress
@@ -43,6 +50,7 @@ final class ClientLoop<Source: OperationSource> {
         ended = eventLoop.makePromise()
     }
 
+    /// Succeeds once no attempt is in progress, so the next loop can use the same clients.
     func run() -> EventLoopFuture<Void> {
         system.completion = { [weak self] client, outcome in self?.completed(client, outcome) }
         began = .now()
@@ -55,97 +63,109 @@ final class ClientLoop<Source: OperationSource> {
     }
 
     private func begin(_ client: Int) {
-        guard let operation = source.next(client: client) else {
-            activeClients -= 1
-            if activeClients == 0 {
-                addSample()
-                ended.succeed()
-            }
-            return
-        }
-        let due = pace?.takeNext() ?? .now()
+        guard stopReason == nil, let operation = source.next(client: client) else { return retire(client) }
+        let now = NIODeadline.now()
+        let offset = pace?.takeNext()
+        let due = offset.map { began + $0 } ?? now
         clients[client] = Client(operation: operation, started: due)
-        guard due > .now() else {
+        if due > now {
+            schedule(operation, client: client, at: due)
+        } else {
             system.perform(operation, client: client)
-            return
         }
-        eventLoop.assumeIsolated().scheduleTask(deadline: due) { [system] in
+    }
+
+    private func schedule(_ operation: Operation, client: Int, at time: NIODeadline) {
+        clients[client].timer = eventLoop.assumeIsolated().scheduleTask(deadline: time) { [self] in
+            clients[client].timer = nil
+            if clients[client].firstFailure != nil { system.findLeader() }
             system.perform(operation, client: client)
         }
     }
 
     private func completed(_ client: Int, _ outcome: Outcome) {
         guard let operation = clients[client].operation else { preconditionFailure("an operation ended twice") }
-        clients[client].operation = nil
-        completedOperations += 1
-        if source.completed(operation, outcome) {
-            latency.record(UInt64((NIODeadline.now() - clients[client].started).nanoseconds))
-            begin(client)
-        } else {
-            eventLoop.assumeIsolated().scheduleTask(in: pauseAfterFailure) { [self] in
-                system.findLeader()
-                begin(client)
+        source.completed(operation, outcome)
+        let now = NIODeadline.now()
+        if case .failed(let failure) = outcome { return handle(failure, of: operation, client: client, at: now) }
+        lastSuccess = now
+        record.addSuccess(of: operation, latency: now - clients[client].started, at: now - began)
+        begin(client)
+    }
+
+    private func handle(_ failure: AttemptFailure, of operation: Operation, client: Int, at now: NIODeadline) {
+        record.addFailure(failure, of: operation, at: now - began)
+        lastFailure = (now, failure.cause)
+        let since = clients[client].firstFailure ?? now
+        clients[client].firstFailure = since
+        if stopReason == nil {
+            switch retries.decision(after: failure, failingFor: now - since, othersSucceeded: lastSuccess > since) {
+            case .retry(let pause): return schedule(operation, client: client, at: now + pause)
+            case .abandon: break
+            case .stop: stop(after: failure)
             }
         }
+        record.addAbandoned()
+        begin(client)
+    }
+
+    /// Retires the waiting clients. The others retire when their attempts end.
+    private func stop(after failure: AttemptFailure) {
+        let silence = "nothing succeeded for \(secondsText(retries.timeout)): "
+        stopReason = (failure.kind == .permanent ? "" : silence) + failure.reason
+        for client in clients.indices {
+            guard let timer = clients[client].timer else { continue }
+            timer.cancel()
+            if clients[client].firstFailure != nil { record.addAbandoned() }
+            retire(client)
+        }
+    }
+
+    private func retire(_ client: Int) {
+        clients[client] = Client()
+        activeClients -= 1
+        guard activeClients == 0 else { return }
+        addSample()
+        ended.succeed()
     }
 
     /// Updates the progress line, and fails the run if the system has stopped responding.
     private func scheduleWatch() {
         eventLoop.assumeIsolated().scheduleTask(in: Watch.interval) { [self] in
             guard activeClients > 0 else { return }
-            if completedOperations != watch.completedOperations {
-                watch = Watch(completedOperations: completedOperations)
-            } else if NIODeadline.now() - watch.lastChange > Watch.timeout {
-                let seconds = Watch.timeout.nanoseconds / 1_000_000_000
-                ended.fail(BenchmarkError("the cluster has not responded for \(seconds) seconds"))
+            let now = NIODeadline.now()
+            guard now - max(began, lastSuccess, lastFailure.time) <= Watch.timeout else {
+                ended.fail(BenchmarkError("the cluster has not responded for \(secondsText(Watch.timeout))"))
                 return
             }
-            progress?.show(completedOperations, of: source.total)
+            progress?.show(progressText(at: now))
             scheduleWatch()
         }
+    }
+
+    private func progressText(at now: NIODeadline) -> String {
+        let done = grouped(Int(record.puts.totalCount + record.gets.totalCount))
+        let scale = source.total.map { "of \(grouped($0))" } ?? "in \(Int((now - began).inSeconds)) s"
+        return "\(done) \(scale)" + (lastFailure.time > lastSuccess ? ", retrying: \(lastFailure.cause)" : "")
     }
 
     /// The histogram already counts successes, so the timeline adds no cost per operation.
     private func addSample() {
         let seconds = (NIODeadline.now() - began).inSeconds
-        timeline.add(Timeline.Sample(seconds: seconds, acknowledged: Int(latency.totalCount)))
+        timeline.add(Timeline.Sample(seconds: seconds, acknowledged: Int(record.puts.totalCount)))
     }
 
     private func scheduleSample() {
-        eventLoop.assumeIsolated().scheduleTask(in: timeline.interval) { [weak self] in
-            guard let self, activeClients > 0 else { return }
+        eventLoop.assumeIsolated().scheduleTask(in: Timeline.interval) { [weak self] in
+            guard let self, activeClients > 0, !timeline.isFull else { return }
             addSample()
             scheduleSample()
         }
     }
 }
 
-/// How long a client waits after a failure, so that it does not flood a cluster without a leader.
-private let pauseAfterFailure = TimeAmount.milliseconds(10)
-
-/// When the operations of an open loop are due: at even intervals, starting with the first call.
-struct Pace {
-    private let perSecond: Int
-    private var start: NIODeadline?
-    private var taken = 0
-
-    init(perSecond: Int) {
-        self.perSecond = perSecond
-    }
-
-    mutating func takeNext() -> NIODeadline {
-        let start = start ?? .now()
-        self.start = start
-        defer { taken += 1 }
-        return start + .nanoseconds(Int64(Double(taken) / Double(perSecond) * 1_000_000_000))
-    }
-}
-
-/// When the loop last made progress.
-private struct Watch {
+private enum Watch {
     /// Nodes respond within seconds, so a longer silence means that a response was lost.
-    static let timeout = TimeAmount.seconds(60)
-    static let interval = TimeAmount.milliseconds(200)
-    var completedOperations = 0
-    var lastChange = NIODeadline.now()
+    static let timeout: TimeAmount = .seconds(60)
+    static let interval: TimeAmount = .milliseconds(200)
 }

@@ -1,43 +1,64 @@
-import Glibc
 import NIOCore
 import VikClient
+import VikCommandLine
 import VikDB
 
-/// Runs a benchmark step by step: start the nodes, warm up, measure, read back. Blocks, so call it on the main thread.
-enum ClusterBenchmark {
-    static func inProcess(
-        _ plan: ClusterPlan, nodes: Int, _ security: PeerSecurity, parent: String?
-    ) throws -> Report {
+/// Runs a benchmark step by step: start the nodes, warm up, measure, read back. Each step adds to the results as soon
+/// as it is done. Blocks, so call it on the main thread.
+struct ClusterBenchmark {
+    let plan: ClusterPlan
+    let results: PartialReport
+
+    /// Nodes publish metrics every 10 ms, and late counts from one run must not be attributed to the next.
+    private static let metricsDelay: TimeAmount = .milliseconds(25)
+    /// A shorter warm-up says more about opening connections than about the rate.
+    private static let leastSecondsToJudgeRate: Double = 2
+
+    /// - Parameter directory: where the nodes' temporary directory goes.
+    func run(in directory: String?) throws {
+        switch plan.subject {
+        case .nodes(let count, let security): try runInProcess(nodes: count, security, parent: directory)
+        case .processes(let count, let program): try runAsProcesses(nodes: count, program: program, parent: directory)
+        case .target(let cluster): try run(against: cluster)
+        }
+    }
+
+    private func runInProcess(nodes: Int, _ security: PeerSecurity, parent: String?) throws {
         let scratch = try ScratchDirectory(parent: parent)
         defer { scratch.remove() }
-        let syncTime = try SyncProbe.medianTime(in: scratch.path)
+        try describeNodes(in: scratch.path, version: "vikdb \(Release.version)")
         ProgressLine.write("starting \(nodes) nodes")
         let cluster = try LocalCluster.start(count: nodes, security, in: scratch.path, seed: plan.seed)
         defer { cluster.stop() }
-        let clients = try ClientGroup(plan) { workload, eventLoop in
-            DirectClients(cluster, workload, isConditional: plan.isConditional, eventLoop: eventLoop)
+        let clients = try ClientGroup(plan) { [isConditional = plan.isConditional] workload, eventLoop in
+            DirectClients(cluster, workload, isConditional: isConditional, eventLoop: eventLoop)
         }
         defer { clients.stop() }
-        let series = try measure(plan, clients) { cluster.counters }
-        return Report(
-            plan: plan, series: series, readBacks: try clients.readBack(nodes: nodes),
-            fdatasyncTime: syncTime, machine: MachineFacts(filesIn: scratch.path),
-            version: ProgramVersion.text(of: Siblings.path(of: "vikdb"), ChildPrograms(), in: scratch.path))
+        try measure(clients) { cluster.counters }
+        try readBack(clients) { _ in nil }
     }
 
-    static func overHTTP(_ plan: ClusterPlan, targets: [APITarget], _ trust: APITrust?, token: String?) throws -> Report
-    {
-        let clients = try httpClients(plan, targets, trust, token: token)
+    private func run(against cluster: TargetCluster) throws {
+        ProgressLine.write("connecting")
+        try cluster.probe()
+        for notice in cluster.notices { printNotice(notice) }
+        let clients = try httpClients(cluster.targets, cluster.trust, token: cluster.token)
         defer { clients.stop() }
-        let series = try measure(plan, clients) { nil }
-        return Report(
-            plan: plan, series: series, readBacks: try clients.readBack(nodes: targets.count),
-            machine: MachineFacts(filesIn: nil))
+        try measure(clients) { nil }
+        try readBack(clients, obstacle: cluster.obstacle)
     }
 
-    static func httpClients(
-        _ plan: ClusterPlan, _ targets: [APITarget], _ trust: APITrust?, token: String? = nil
-    ) throws -> ClientGroup<HTTPClients> {
+    func describeNodes(in directory: String, version: String?) throws {
+        let syncTime = try SyncProbe.medianTime(in: directory)
+        let machine = MachineFacts(filesIn: directory)
+        results.update { report in
+            report.fdatasyncTime = syncTime
+            report.machine = machine
+            report.version = version
+        }
+    }
+
+    func httpClients(_ targets: [APITarget], _ trust: APITrust?, token: String?) throws -> ClientGroup<HTTPClients> {
         let most = max(plan.clients.max()!, ReadBack.clients)
         return try ClientGroup(plan) { workload, eventLoop in
             HTTPClients(targets: targets, trust, token: token, clients: most, workload, eventLoop: eventLoop)
@@ -45,42 +66,56 @@ enum ClusterBenchmark {
     }
 
     /// Interleaves the runs of the different client counts, so that background noise affects them equally.
-    static func measure<System>(
-        _ plan: ClusterPlan, _ clients: ClientGroup<System>, counters: () -> SystemCounters?
-    ) throws -> [Series] {
-        func label(_ text: String, _ count: Int) -> String {
-            plan.clients.count == 1 ? text : "\(text), \(clientsText(count))"
-        }
-        for count in plan.clients where plan.warmup > 0 {
-            _ = try clients.put(plan.warmup, clients: count, rate: nil, label: label("warm-up", count))
-        }
-        var series = plan.clients.map { Series(clients: $0, runs: []) }
+    func measure<System>(_ clients: ClientGroup<System>, counters: () -> SystemCounters?) throws {
+        for count in plan.clients where plan.warmup != .operations(0) { try warmUp(clients, count: count) }
         for run in 1...plan.runs {
-            let text = plan.runs == 1 ? "puts" : "run \(run) of \(plan.runs)"
-            for (place, count) in plan.clients.enumerated() {
+            let text = plan.runs == 1 ? "\(plan.unit)s" : "run \(run) of \(plan.runs)"
+            for count in plan.clients {
                 let figures = try withCounters(counters) {
-                    try clients.put(plan.operations, clients: count, rate: plan.rate, label: label(text, count))
+                    try clients.run(plan.length, clients: count, label: label(text, count))
                 }
+                results.update { $0.add(figures, clients: count) }
+                if let reason = figures.stopReason { throw BenchmarkError(reason) }
                 guard figures.acknowledged > 0 else {
-                    throw BenchmarkError("no put was acknowledged\(figures.firstFailure.map { ": \($0)" } ?? "")")
+                    throw BenchmarkError("no put was acknowledged: \(figures.firstFailure ?? "none was sent")")
                 }
-                series[place].runs.append(figures)
             }
         }
-        return series
     }
 
-    /// Nodes publish metrics every 10 ms, and late counts from one run must not be attributed to the next.
-    private static let metricsDelay: TimeAmount = .milliseconds(25)
+    /// - Parameter obstacle: why a node is not worth trying, if that is known.
+    func readBack<System>(_ clients: ClientGroup<System>, obstacle: (_ node: Int) -> String?) throws {
+        for node in 0..<plan.nodes {
+            let label = "reading back at node \(node + 1) of \(plan.nodes)"
+            ProgressLine.write(label)
+            let figures =
+                if let obstacle = obstacle(node) {
+                    ReadBackFigures(keys: try clients.acknowledgedKeys(), obstacle: obstacle)
+                } else {
+                    try clients.readBack(node: node, label: label)
+                }
+            results.update { $0.readBacks.append(figures) }
+        }
+    }
+
+    private func warmUp<System>(_ clients: ClientGroup<System>, count: Int) throws {
+        let figures = try clients.run(plan.warmup, clients: count, label: label("warm-up", count))
+        results.update { $0.wrongValues.add(figures.wrongValues) }
+        if let reason = figures.stopReason { throw BenchmarkError(reason) }
+        guard figures.elapsedSeconds ?? 0 >= Self.leastSecondsToJudgeRate else { return }
+        if let shortfall = plan.shortfall(of: figures) { printNotice("the warm-up \(shortfall)") }
+    }
+
+    private func label(_ text: String, _ clients: Int) -> String {
+        plan.clients.count == 1 ? text : "\(text), \(clientsText(clients))"
+    }
 
     /// Adds the nodes' counters to the figures of a run.
-    private static func withCounters(
-        _ counters: () -> SystemCounters?, run: () throws -> RunFigures
-    ) throws -> RunFigures {
-        sleepThread(for: metricsDelay)
+    private func withCounters(_ counters: () -> SystemCounters?, run: () throws -> RunFigures) throws -> RunFigures {
+        sleepThread(for: Self.metricsDelay)
         let start = counters()
         var figures = try run()
-        sleepThread(for: metricsDelay)
+        sleepThread(for: Self.metricsDelay)
         if let start, let end = counters() { figures.add(from: start, to: end) }
         return figures
     }

@@ -1,4 +1,6 @@
 import ArgumentParser
+import VikClient
+import VikCommandLine
 import VikDB
 import VikWire
 
@@ -10,17 +12,28 @@ struct ClusterCommand: ParsableCommand {
         discussion: """
             By default the nodes run in this process, with real files and loopback TCP, and clients call the leader \
             directly. With --processes or --target, each client sends PUT /kv/:key over its own connection (check \
-            ulimit -n). Temporary files are removed on exit, but keys written to a --target remain. To measure only \
-            the log and the engine, see vikbench storage --help.
+            ulimit -n). Temporary files are removed on exit. To measure only the log and the engine, see vikbench \
+            storage --help.
 
-            A closed loop slows down with the cluster. With --rate, latency counts from when a put was due, so pauses \
-            show in full; use enough clients for all pending puts. A failed put is not retried: its client waits 10 \
-            ms, finds the leader and continues.
+            Only --target selects a running cluster, never VIKDB_ENDPOINTS; TLS and tokens are set as for vikdb. The \
+            keys go into a folder under --prefix and remain, so vikbench prints the command that deletes them. The \
+            load uses up the cluster's history. Followers forward puts that have a token, so list the leader first.
 
-            Figures, by JSON name (times are in microseconds):
+            A closed loop slows down with the cluster. With --rate, latency counts from when an operation was due, so \
+            pauses show in full; use enough clients for all pending operations. A failed operation is retried until \
+            --timeout, and its latency includes all attempts. The benchmark stops if nothing succeeds in that time, or \
+            at an error that will not pass, such as a full disk. Then, and after a signal, it reports its runs so \
+            far as not verified.
 
-              commits_per_second        acknowledged puts / duration of the run
-              latency_us                request to response, acknowledged puts only
+            With --reads, each client reads keys that it has written, half the time the latest one, at the node that \
+            takes the puts. Figures per commit then include the cost of the gets.
+
+            Figures, by JSON name (latencies are in microseconds):
+
+              commits_per_second        acknowledged puts / elapsed_seconds
+              latency_us                start to acknowledgement of a put
+              gets                      served, per_second and latency_us
+              each_second               a run's commits, gets, p99 and failures
               leader_stages_us          mean per stage of vikdb_write_stage_seconds
               entries_per_fdatasync     the leader's mean group commit size
               wire_bytes_per_commit     all peer traffic, excluding TCP headers
@@ -28,24 +41,30 @@ struct ClusterCommand: ParsableCommand {
               node_cpu_us_per_commit    the nodes' CPU time, with --processes
               client_cpu_us_per_commit  the client thread's CPU time
               fdatasync_us_p50          median time to overwrite and sync 4 KiB
-              not_applied, unknown      failed puts; first_failure has the reason
+              not_applied, unknown      failed attempts at puts, by outcome
+              failed_attempts           by cause; first_failure has one in full
+              abandoned                 operations that never succeeded
               verified, verified_keys   the result of reading the keys back
+              wrong_gets                gets of --reads that returned a wrong value
+              problem, interrupted      why the benchmark is not verified
 
-            Leader figures are omitted if the leader changed, and node and disk figures with --target. The JSON report \
-            has medians and summed counts at the top level and each run in "runs"; with several client counts, both \
-            move into "series". It also records "settings", "machine" and "version".
+            Leader figures are omitted if the leader changed, node figures if a node died, and node and disk figures \
+            with --target. The JSON report has medians and summed counts at the top level and each run in "runs"; with \
+            several client counts, both move into "series". It also records "settings", "machine", "version" and \
+            "date".
 
-            With --kill-leader, 64 clients write at --rate (default: 200) while the leader is killed at a random \
+            With --kill-leader, 64 clients put at --rate (default: 200) while the leader is killed at a random \
             moment and then restarted. The times, which include finding the new leader, are in "failover" (median_ms, \
             max_ms, all_ms).
 
             --compare needs the same mode, load, value size, nodes and clients. It calls a difference clear if it \
             exceeds the range of the runs on both sides, which is not a significance test.
 
-            Finally, a linearizable read of each key on each node must return the last acknowledged value, or one \
-            whose outcome was unknown, within 30 seconds. Benchmarks that share a cluster therefore need different \
-            seeds. The exit status is 0 if all keys are correct, 64 for an invalid flag, and 1 otherwise.
-            """)
+            Finally, each key is read on each node. Every get is linearizable, and must return the last value that was \
+            acknowledged before it began, or that of an attempt with an unknown outcome, which may land late. \
+            Benchmarks that share a cluster therefore need different seeds. The exit status is 0 if every node was \
+            checked and every get was correct, 64 for an invalid flag, 128 plus the number of a signal, and 1 otherwise.
+            """, version: Main.version)
 
     @Option(help: ArgumentHelp("Nodes to start (default: 3).", valueName: "count"))
     var nodes: Int?
@@ -73,34 +92,50 @@ struct ClusterCommand: ParsableCommand {
                 + "takes to acknowledge the next put. Needs --processes and at least 3 nodes.",
             valueName: "times"))
     var killLeader: Int?
-    @Option(help: ArgumentHelp("Puts per measured run.", valueName: "count"))
-    var ops = 100_000
+    @Option(help: .value("count", "Operations per measured run.", default: "\(ClusterPlan.defaultOperations)"))
+    var ops: Int?
+    @Option(
+        help: .time("The length of each run, instead of --ops.", in: durations),
+        transform: FlagValues.duration(durations))
+    var duration: Duration?
+    @Option(help: .value("percent", "The share of operations that are linearizable gets, from 0 to 99."))
+    var reads: Int = 0
+    @Option(
+        help: .time("How long to retry a failed operation.", in: timeouts, default: "30s"),
+        transform: FlagValues.duration(timeouts))
+    var timeout: Duration = .seconds(30)
     @Option(
         help: ArgumentHelp(
-            "Clients, each with at most one pending put. With several counts, their runs are interleaved.",
+            "Clients, each with at most one pending operation. With several counts, their runs are interleaved.",
             valueName: "count,…"))
     var clients = ClientCounts([64])
     @Option(
         help: ArgumentHelp(
-            "Puts per second, in an open loop (default: a closed loop, where each client sends its next put as soon as "
-                + "the previous one completes).",
+            "Operations per second, in an open loop (default: a closed loop, where each client starts its next "
+                + "operation as soon as the previous one completes).",
             valueName: "count"))
     var rate: Int?
-    @Option(help: ArgumentHelp("Value size, from 6 bytes to 1 MiB.", valueName: "bytes"))
+    @Option(
+        help: .value("size", "Value size, from 6 bytes to 1MiB.", default: "256"),
+        transform: FlagValues.size(Workload.stampBytes...WireLimits.maxValueBytes))
     var valueSize = 256
     @Flag(help: "Make each put conditional on its key's previous version. In-process nodes only.")
     var conditional = false
-    @Option(help: ArgumentHelp("Number of 12-byte keys that the puts cycle through.", valueName: "count"))
+    @Option(help: ArgumentHelp("Number of keys that the puts cycle through.", valueName: "count"))
     var keys = 100_000
     @Option(help: ArgumentHelp("Seed for keys and values (default: random, printed).", valueName: "number"))
     var seed: UInt64?
     @Option(
-        help: ArgumentHelp("Closed-loop warm-up puts per client count (default: a tenth of --ops).", valueName: "count")
+        help: ArgumentHelp(
+            "Warm-up operations per client count, at --rate (default: a tenth of a run).", valueName: "count")
     )
     var warmup: Int?
     @Option(help: ArgumentHelp("Measured runs. The report has the median, lowest and highest.", valueName: "count"))
     var runs = 1
-    @Option(help: ArgumentHelp("Also write the report to this file as JSON.", valueName: "file"))
+    @Option(
+        help: ArgumentHelp(
+            "Also write the report to this file as JSON. With -, it goes to standard output, and the text to standard error.",
+            valueName: "file"))
     var json: String?
     @Option(
         help: ArgumentHelp(
@@ -116,46 +151,46 @@ struct ClusterCommand: ParsableCommand {
             "Where to put the nodes' temporary directory (default: $TMPDIR or /tmp).", valueName: "dir"))
     var dir: String?
     @Option(
-        help: ArgumentHelp(
-            "Benchmark these running nodes instead: http://host:port,… or https://host:port,…", valueName: "urls"))
-    var target: String?
+        help: .value("url,…", "Benchmark these running nodes instead: http://host:port or https://host:port."),
+        transform: FlagValues.endpoints)
+    var target: [APITarget]?
     @Option(
-        help: ArgumentHelp(
-            "CA certificates to trust for https targets, in PEM (default: the system's).",
-            valueName: "file"))
-    var tlsCaFile: String?
-    @Option(
-        help: ArgumentHelp(
-            "File with a token for --target, which may read and write the benchmark's keys. Environment: VIKDB_TOKEN "
-                + "for the token itself, or VIKDB_TOKEN_FILE. Followers forward such puts, so list the leader first.",
-            valueName: "file"))
-    var tokenFile: String?
+        help: .value(
+            "text", "What the keys for --target begin with. A token needs read and write on it.",
+            default: TargetCluster.defaultPrefix))
+    var prefix: String?
+    @OptionGroup(title: "Credentials for --target") var credentials: CredentialFlags
+
+    private static let durations: ClosedRange<Duration> = .milliseconds(100) ... .seconds(86_400)
+    private static let timeouts: ClosedRange<Duration> = .seconds(1) ... .seconds(3_600)
 
     mutating func run() throws {
+        Interruption.watch()
         let plan = try ClusterPlan(self)
-        let earlier = try compare.map { path in try EarlierReport(path: path, for: plan) }
-        let json = try json.map { path in try OutputFile("--json", path: path) }
-        let page = try self.report.map { path in try OutputFile("--report", path: path) }
-        let report = try measure(plan)
-        let comparison = earlier.map { Comparison($0, with: report) }
-        print(report.text, terminator: "")
-        if let comparison { print(comparison.text, terminator: "") }
-        try json?.write(json: ReportDocument(report))
-        let command = ["vikbench"] + CommandLine.arguments.dropFirst()
-        try page?.write(
-            ReportPage(report: report, comparison: comparison, command: command.joined(separator: " ")).text)
-        if !report.isVerified { throw ExitCode.failure }
+        let output = try ReportOutput(self, plan)
+        for warning in plan.target?.warnings ?? [] { printNotice(warning) }
+        let results = PartialReport(plan)
+        Interruption.onSignal { Self.reportInterruption(results, to: output) }
+        do {
+            try ClusterBenchmark(plan: plan, results: results).run(in: dir)
+        } catch {
+            results.update { $0.ending = .failed("\(error)") }
+        }
+        try Interruption.postponed {
+            guard let report = results.take() else { return }
+            try output.write(report)
+            if let problem = report.problem { throw BenchmarkError(problem) }
+        }
     }
 
-    private func measure(_ plan: ClusterPlan) throws -> Report {
-        defer { ProgressLine.clear() }
-        switch plan.subject {
-        case .nodes(let count, let security):
-            return try ClusterBenchmark.inProcess(plan, nodes: count, security, parent: dir)
-        case .processes(let count, let program):
-            return try ClusterBenchmark.asProcesses(plan, nodes: count, program: program, parent: dir)
-        case .targets(let targets, let trust, let token):
-            return try ClusterBenchmark.overHTTP(plan, targets: targets, trust, token: token)
+    private static func reportInterruption(_ results: PartialReport, to output: ReportOutput) {
+        guard var report = results.take() else { return }
+        report.ending = .interrupted
+        if report.series.isEmpty { printNotice("interrupted before a run finished, so there is no report") }
+        do {
+            try output.write(report)
+        } catch {
+            printNotice("\(error)")
         }
     }
 }

@@ -1,19 +1,29 @@
 import ArgumentParser
 import Glibc
+import NIOCore
 import VikClient
+import VikCommandLine
 import VikDB
 import VikWire
 
 extension ClusterPlan {
+    static let defaultOperations: Int = 100_000
+
     /// Throws a `ValidationError` if flags are out of range or incompatible.
     init(_ flags: ClusterCommand) throws {
         let clients = flags.clients.counts
-        let warmup = flags.warmup ?? flags.ops / 10
-        try check("--ops", flags.ops, 1...Self.maximumOperations)
+        if flags.ops != nil, flags.duration != nil {
+            throw ValidationError("--ops and --duration both set the length of a run: give only one of them")
+        }
+        let operations = flags.ops ?? Self.defaultOperations
+        let length: RunLength = flags.duration.map { .time(TimeAmount($0)) } ?? .operations(operations)
+        let seed = flags.seed ?? UInt64(UInt32.random(in: 1 ... .max))
+        try check("--ops", operations, 1...Self.maximumOperations)
+        // Most figures are per commit, so a run needs puts.
+        try check("--reads", flags.reads, 0...99)
         for count in clients { try check("--clients", count, 1...Self.maximumClients) }
-        try check("--value-size", flags.valueSize, Workload.stampBytes...WireLimits.maxValueBytes)
         try check("--keys", flags.keys, 1...Self.maximumKeys)
-        try check("--warmup", warmup, 0...Self.maximumOperations)
+        if let warmup = flags.warmup { try check("--warmup", warmup, 0...Self.maximumOperations) }
         try check("--runs", flags.runs, 1...Self.maximumRuns)
         if let rate = flags.rate { try check("--rate", rate, 1...Self.maximumRate) }
         if let nodes = flags.nodes { try check("--nodes", nodes, 1...WireLimits.maxMembers) }
@@ -25,22 +35,29 @@ extension ClusterPlan {
             throw ValidationError("--keys is \(flags.keys), expected at least one for each of the \(most) clients")
         }
         self.init(
-            subject: try Subject(flags), operations: flags.ops, warmup: warmup, runs: flags.runs, clients: clients,
-            rate: flags.rate, keys: flags.keys, isConditional: flags.conditional, valueSize: flags.valueSize,
-            seed: flags.seed ?? UInt64(UInt32.random(in: 1 ... .max)), leaderKills: flags.killLeader)
+            subject: try Subject(flags, seed: seed), length: length,
+            warmup: flags.warmup.map(RunLength.operations) ?? length.tenth, runs: flags.runs, clients: clients,
+            rate: flags.rate, readPercent: flags.reads, retries: RetryPolicy(timeout: TimeAmount(flags.timeout)),
+            keys: flags.keys, isConditional: flags.conditional, valueSize: flags.valueSize, seed: seed,
+            leaderKills: flags.killLeader)
     }
 }
 
 extension ClusterPlan.Subject {
-    fileprivate init(_ flags: ClusterCommand) throws {
-        if let target = flags.target {
-            self = try Self.running(target, flags)
+    fileprivate init(_ flags: ClusterCommand, seed: UInt64) throws {
+        if let targets = flags.target {
+            self = .target(try Self.running(targets, flags, seed: seed))
             return
         }
-        guard flags.tlsCaFile == nil else {
-            throw ValidationError("--tls-ca-file requires --target with https addresses")
+        let credentials = flags.credentials
+        let forTarget = [
+            "--prefix": flags.prefix, "--tls-ca-file": credentials.tlsCAFile,
+            "--tls-cert-file": credentials.tlsCertFile,
+            "--tls-key-file": credentials.tlsKeyFile, "--token-file": credentials.tokenFile,
+        ]
+        if let flag = forTarget.filter({ $0.value != nil }).keys.min() {
+            throw ValidationError("\(flag) requires --target")
         }
-        guard flags.tokenFile == nil else { throw ValidationError("--token-file requires --target") }
         let nodes = flags.nodes ?? 3
         if flags.processes {
             self = .processes(nodes, program: try Self.program(nodes, flags))
@@ -70,7 +87,7 @@ extension ClusterPlan.Subject {
     }
 
     /// The nodes of `--target`.
-    private static func running(_ target: String, _ flags: ClusterCommand) throws -> Self {
+    private static func running(_ targets: [APITarget], _ flags: ClusterCommand, seed: UInt64) throws -> TargetCluster {
         guard flags.nodes == nil else {
             throw ValidationError("--nodes starts nodes and --target uses running ones: give only one of them")
         }
@@ -82,23 +99,17 @@ extension ClusterPlan.Subject {
         if let flag = forOwnNodes.filter(\.value).keys.min() {
             throw ValidationError("\(flag) is for nodes that vikbench starts: it has no effect with --target")
         }
-        let urls = target.split(separator: ",", omittingEmptySubsequences: false)
-        guard urls.count <= WireLimits.maxMembers else {
-            throw ValidationError("--target has \(urls.count) addresses, expected 1 to \(WireLimits.maxMembers)")
+        guard targets.count <= WireLimits.maxMembers else {
+            throw ValidationError("--target has \(targets.count) addresses, expected 1 to \(WireLimits.maxMembers)")
         }
-        let targets = try urls.map { url in
-            do throws(ConnectionError) {
-                return try APITarget(url: url.hasSuffix("/") ? url.dropLast() : url)
-            } catch {
-                throw ValidationError("--target has \"\(url)\", expected addresses like http://host:port")
-            }
-        }
-        let isSecure = targets.contains(where: \.isSecure)
-        guard isSecure || flags.tlsCaFile == nil else {
-            throw ValidationError("--tls-ca-file is given, but no --target address begins with https://")
-        }
-        return .targets(
-            targets, isSecure ? try APITrust(APIClientCredentials(authorityFile: flags.tlsCaFile).dialling) : nil,
-            token: try TokenFile.clientToken(at: flags.tokenFile))
+        let prefix = flags.prefix ?? TargetCluster.defaultPrefix
+        guard 1...maximumPrefixBytes ~= prefix.utf8.count, LogText.escaped(prefix) == prefix,
+            !prefix.contains("\u{FFFD}")
+        else { throw ValidationError("--prefix must be 1 to \(maximumPrefixBytes) bytes of printable text") }
+        let settings = ConnectionSettings(endpoints: targets, flags: flags.credentials)
+        return try TargetCluster(settings, prefix: prefix, seed: seed)
     }
+
+    /// Leaves room for the rest of a key.
+    private static let maximumPrefixBytes: Int = WireLimits.maxKeyBytes - 96
 }

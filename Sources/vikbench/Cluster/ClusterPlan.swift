@@ -8,19 +8,21 @@ struct ClusterPlan: Sendable {
         case nodes(Int, PeerSecurity)
         /// The number of node processes, and their executable.
         case processes(Int, program: String)
-        /// The nodes of a running cluster.
-        case targets([APITarget], APITrust?, token: String?)
+        case target(TargetCluster)
     }
 
     var subject: Subject
-    /// Puts in each measured run.
-    var operations: Int
-    var warmup: Int
+    /// Of each measured run.
+    var length: RunLength
+    var warmup: RunLength
     var runs: Int
     /// Each client count has its own runs.
     var clients: [Int]
-    /// Puts per second of an open loop, or nil for a closed loop.
+    /// Operations per second of an open loop, or nil for a closed loop.
     var rate: Int?
+    /// The share of operations that are gets.
+    var readPercent: Int
+    var retries: RetryPolicy
     var keys: Int
     /// Whether each put is conditional on the version from the previous put to its key.
     var isConditional: Bool
@@ -39,12 +41,35 @@ struct ClusterPlan: Sendable {
     static let maximumLeaderKills = 1_000
     /// With fewer nodes, the survivors would not form a majority.
     static let leastNodesForFailover = 3
+    /// A run also lasts for its final operation's latency, so it never quite reaches its rate.
+    private static let leastShareOfRate: Double = 0.95
 
     var nodes: Int {
         switch subject {
         case .nodes(let count, _), .processes(let count, _): count
-        case .targets(let targets, _, _): targets.count
+        case .target(let cluster): cluster.targets.count
         }
+    }
+
+    /// Nil for nodes that vikbench starts.
+    var target: TargetCluster? { if case .target(let cluster) = subject { cluster } else { nil } }
+    var keyFolder: String? { target?.keyFolder }
+    var keyBytes: Int { Workload.keyBytes(in: keyFolder) }
+    /// What the report calls an operation.
+    var unit: String { readPercent == 0 ? "put" : "operation" }
+
+    var loopText: String { rate.map { "open loop of \(grouped($0)) \(unit)s/s" } ?? "closed loop" }
+    var runText: String { "\(length.text(in: unit)) per run" + (readPercent == 0 ? "" : ", \(readPercent) % gets") }
+
+    func name(ofNode node: Int) -> String {
+        "node \(node + 1)" + (target.map { " (\($0.targets[node].address))" } ?? "")
+    }
+
+    /// The rest of a sentence about a run that fell short of the rate; nil if it did not.
+    func shortfall(of run: RunFigures) -> String? {
+        guard let rate, run.operationsPerSecond < Double(rate) * Self.leastShareOfRate else { return nil }
+        return "reached only \(decimal(run.operationsPerSecond, 0)) of \(grouped(rate)) \(unit)s/s, so latency "
+            + "includes a growing backlog: lower --rate, or raise --clients"
     }
 
     /// Part of every report, because results of different modes must not be compared.
@@ -54,8 +79,7 @@ struct ClusterPlan: Sendable {
             "in process, no client hop" + (isConditional ? ", conditional puts" : "")
                 + (security == .none ? "" : ", encrypted by \(security.rawValue)")
         case .processes: "as processes, HTTP, JSON and Base64"
-        case .targets(_, nil, _): "HTTP, JSON and Base64"
-        case .targets: "HTTPS, JSON and Base64"
+        case .target(let cluster): "\(cluster.trust == nil ? "HTTP" : "HTTPS"), JSON and Base64"
         }
     }
 }

@@ -35,7 +35,7 @@ final class DirectClients: SystemUnderTest {
         case .put(let write):
             cluster.nodes[leader].write(proposal(write, requestID), for: Caller(writes.sink, requestID: requestID))
         case .get(let key, let node):
-            cluster.nodes[node].read(
+            cluster.nodes[node ?? leader].read(
                 .get(key: workload.key(key)), .linearizable, for: Caller(reads.sink, requestID: requestID))
         }
     }
@@ -59,10 +59,14 @@ final class DirectClients: SystemUnderTest {
     }
 
     private func noteVersion(_ reply: Reply<WriteOutcome>) {
-        guard versions != nil, case .written(let version, _) = reply.outcome, let key = keys[reply.requestID] else {
-            return
+        guard versions != nil, case .written(let version, let result) = reply.outcome, let key = keys[reply.requestID]
+        else { return }
+        // An attempt with an unknown outcome may have changed the version, and the retry needs the new one.
+        if case .decided(let decision, _) = result, decision.outcome != .then {
+            versions?[key] = decision.found
+        } else {
+            versions?[key] = version
         }
-        versions?[key] = version
     }
 
     func findLeader() {
@@ -105,22 +109,32 @@ private struct ReplyMailbox<Kind: Sendable> {
     }
 }
 
+extension AttemptFailure {
+    fileprivate init(_ rejection: Rejection) {
+        let reason = "\(rejection)"
+        // The name of the case, without its values.
+        self.init(
+            rejection == .diskFull ? .permanent : .transient, cause: String(reason.prefix { $0 != "(" }), reason: reason
+        )
+    }
+}
+
 extension Outcome {
     fileprivate init(_ outcome: WriteOutcome) {
         switch outcome {
         case .written(_, .decided(let decision, _)) where decision.outcome != .then:
-            self = .rejected("the key has version \(decision.found)")
+            self = .failed(AttemptFailure(.transient, cause: "the key has another version"))
         case .written: self = .acknowledged
-        case .notApplied(let rejection): self = .rejected("\(rejection)")
-        case .unknown(let reason): self = .unknown("\(reason)")
+        case .notApplied(let rejection): self = .failed(AttemptFailure(rejection))
+        case .unknown(let reason): self = .failed(AttemptFailure(.unknown, cause: "\(reason)"))
         }
     }
 
     fileprivate init(_ outcome: ReadOutcome) {
         switch outcome {
         case .served(.value(let stored), _): self = .value(stored?.bytes)
-        case .served(let result, _): self = .rejected("a get was served with \(result)")
-        case .notServed(let rejection): self = .rejected("\(rejection)")
+        case .served(let result, _): self = .failed(AttemptFailure(.permanent, cause: "a get returned \(result)"))
+        case .notServed(let rejection): self = .failed(AttemptFailure(rejection))
         }
     }
 }

@@ -9,10 +9,27 @@ struct RunFigures: Sendable, Codable {
         var p99: Double
         var p999: Double
         var max: Double
+        /// Nil in the reports of earlier versions, like the other optional fields that every run has.
+        var mean: Double?
+    }
+
+    struct Gets: Sendable, Codable {
+        var served: Int
+        var perSecond: Double
+        var latency: Latency
+
+        enum CodingKeys: String, CodingKey {
+            case served
+            case perSecond = "per_second"
+            case latency = "latency_us"
+        }
     }
 
     var commitsPerSecond: Double
     var latency: Latency
+    /// Nil if there were none.
+    var gets: Gets?
+    var elapsedSeconds: Double?
     /// This and the next four are nil if the nodes' internals are unavailable or the figure does not apply.
     var entriesPerFdatasync: Double?
     var leaderStages: [Stage: Double]?
@@ -23,7 +40,14 @@ struct RunFigures: Sendable, Codable {
     var acknowledged: Int
     var notApplied: Int
     var unknown: Int
+    var failedAttempts: FailureCounts?
+    var abandoned: Int?
     var firstFailure: String?
+    /// Nil for the medians of several runs.
+    var seconds: [SecondFigures]?
+    var wrongValues = WrongValues()
+    /// Why the run ended early.
+    var stopReason: String?
     /// Used only for charts.
     var curve = LatencyCurve()
     var timeline = Timeline()
@@ -40,28 +64,37 @@ struct RunFigures: Sendable, Codable {
         case clientCPUPerCommit = "client_cpu_us_per_commit"
         case acknowledged
         case notApplied = "not_applied"
-        case unknown
+        case unknown, abandoned, gets
+        case elapsedSeconds = "elapsed_seconds"
+        case failedAttempts = "failed_attempts"
+        case seconds = "each_second"
         case firstFailure = "first_failure"
     }
 
-    init(_ puts: Puts, _ histogram: Latencies, _ timeline: Timeline, elapsed: ClockReading.Elapsed) {
-        func microseconds(_ percentile: Double) -> Double {
-            rounded(Double(histogram.valueAtPercentile(percentile)) / 1_000)
+    init(_ record: RunRecord, _ timeline: Timeline, elapsed: ClockReading.Elapsed) {
+        let wallSeconds = elapsed.wallTime.inSeconds
+        acknowledged = Int(record.puts.totalCount)
+        let commits = Double(max(acknowledged, 1))
+        commitsPerSecond = rounded(Double(acknowledged) / wallSeconds)
+        latency = Latency(record.puts)
+        let served = Int(record.gets.totalCount)
+        if served > 0 {
+            gets = Gets(served: served, perSecond: rounded(Double(served) / wallSeconds), latency: Latency(record.gets))
         }
-        let commits = Double(max(puts.acknowledged, 1))
-        commitsPerSecond = rounded(Double(puts.acknowledged) / elapsed.wallTime.inSeconds)
-        latency = Latency(
-            p50: microseconds(50), p90: microseconds(90), p99: microseconds(99), p999: microseconds(99.9),
-            max: rounded(Double(histogram.maxRecorded) / 1_000))
+        elapsedSeconds = (wallSeconds * 1e6).rounded() / 1e6
         clientCPUPerCommit = rounded(elapsed.threadTime.inMicroseconds / commits)
         processCPUPerCommit = rounded(elapsed.processTime.inMicroseconds / commits)
-        acknowledged = puts.acknowledged
-        notApplied = puts.notApplied
-        unknown = puts.unknown
-        firstFailure = puts.firstFailure
-        curve = LatencyCurve(histogram)
+        notApplied = record.notApplied
+        unknown = record.unknown
+        failedAttempts = record.failures
+        abandoned = record.abandoned
+        firstFailure = record.firstFailure
+        seconds = record.seconds
+        curve = LatencyCurve(record.puts)
         self.timeline = timeline
     }
+
+    var operationsPerSecond: Double { commitsPerSecond + (gets?.perSecond ?? 0) }
 
     /// Adds the figures derived from the nodes' counters.
     mutating func add(from start: SystemCounters, to end: SystemCounters) {
@@ -96,9 +129,14 @@ extension RunFigures {
             rounded(median(runs.map(figure)))
         }
         commitsPerSecond = middle { $0.commitsPerSecond }
-        latency = Latency(
-            p50: middle { $0.latency.p50 }, p90: middle { $0.latency.p90 }, p99: middle { $0.latency.p99 },
-            p999: middle { $0.latency.p999 }, max: middle { $0.latency.max })
+        latency = Latency(mediansOf: runs.map(\.latency))
+        let allGets = runs.compactMap(\.gets)
+        if !allGets.isEmpty {
+            gets = Gets(
+                served: allGets.reduce(0) { $0 + $1.served }, perSecond: rounded(median(allGets.map(\.perSecond))),
+                latency: Latency(mediansOf: allGets.map(\.latency)))
+        }
+        elapsedSeconds = median(runs.map { $0.elapsedSeconds ?? 0 })
         entriesPerFdatasync = middleIfAny { $0.entriesPerFdatasync }
         if runs.contains(where: { $0.leaderStages != nil }) {
             leaderStages = Stage.allCases.reduce(into: [:]) { medians, stage in
@@ -112,17 +150,27 @@ extension RunFigures {
         acknowledged = runs.reduce(0) { $0 + $1.acknowledged }
         notApplied = runs.reduce(0) { $0 + $1.notApplied }
         unknown = runs.reduce(0) { $0 + $1.unknown }
+        failedAttempts = FailureCounts(sumOf: runs.compactMap(\.failedAttempts))
+        abandoned = runs.reduce(0) { $0 + ($1.abandoned ?? 0) }
         firstFailure = runs.compactMap(\.firstFailure).first
         curve = LatencyCurve(mediansOf: runs.map(\.curve))
     }
 }
 
-/// The result of reading back from one node.
-struct ReadBackFigures: Sendable {
-    var keys: Int
-    var wrong: Int
-    var unanswered: Int
-    var firstFailure: String?
+extension RunFigures.Latency {
+    fileprivate init(_ nanoseconds: Latencies) {
+        func microseconds(_ percentile: Double) -> Double {
+            rounded(Double(nanoseconds.valueAtPercentile(percentile)) / 1_000)
+        }
+        self.init(
+            p50: microseconds(50), p90: microseconds(90), p99: microseconds(99), p999: microseconds(99.9),
+            max: rounded(Double(nanoseconds.maxRecorded) / 1_000), mean: rounded(nanoseconds.mean / 1_000))
+    }
 
-    var isRight: Bool { wrong == 0 && unanswered == 0 }
+    fileprivate init(mediansOf runs: [Self]) {
+        func middle(_ figure: (Self) -> Double) -> Double { rounded(median(runs.map(figure))) }
+        self.init(
+            p50: middle(\.p50), p90: middle(\.p90), p99: middle(\.p99), p999: middle(\.p999), max: middle(\.max),
+            mean: middle { $0.mean ?? 0 })
+    }
 }

@@ -1,32 +1,37 @@
 import NIOCore
 
-/// The clients' work over the whole benchmark: runs of puts, then reading back. Confined to their event loop.
+/// The clients' work over the whole benchmark: runs, then reading back. Confined to their event loop.
 final class Session {
+    private let plan: ClusterPlan
     private let system: any SystemUnderTest
     private let eventLoop: any EventLoop
-    private let workload: Workload
     private let ledger: Ledger
     /// Keyed by client count.
     private var keys: [Int: KeyCycles] = [:]
     /// The load started by ``putUntilStopped(clients:rate:)``.
-    private var endless: Puts?
+    private var endless: Load?
 
     init(_ plan: ClusterPlan, _ workload: Workload, system: any SystemUnderTest, eventLoop: any EventLoop) {
+        self.plan = plan
         self.system = system
         self.eventLoop = eventLoop
-        self.workload = workload
-        ledger = Ledger(keys: plan.keys)
+        ledger = Ledger(keys: plan.keys, workload)
     }
 
-    /// - Parameter rate: puts per second of an open loop, or nil for a closed loop.
-    func put(_ operations: Int, clients: Int, rate: Int?, label: String) -> EventLoopFuture<RunFigures> {
-        run(puts(operations, clients), clients, rate, ProgressLine(label: label))
+    var acknowledgedKeys: Int { ledger.acknowledgedKeys }
+
+    /// Runs the plan's operations at its rate. When its time is up, a run finishes the operations in progress.
+    func run(_ length: RunLength, clients: Int, label: String) -> EventLoopFuture<RunFigures> {
+        let load = load(length.maximumOperations(at: plan.rate), readPercent: plan.readPercent, clients)
+        let figures = run(load, clients, plan.rate, ProgressLine(label: label))
+        if let time = length.time { eventLoop.assumeIsolated().scheduleTask(in: time) { load.stop() } }
+        return figures
     }
 
     func putUntilStopped(clients: Int, rate: Int) -> EventLoopFuture<RunFigures> {
-        let puts = puts(.max, clients)
-        endless = puts
-        return run(puts, clients, rate, nil)
+        let load = load(nil, readPercent: 0, clients)
+        endless = load
+        return run(load, clients, rate, nil)
     }
 
     func stopPutting() {
@@ -35,33 +40,36 @@ final class Session {
     }
 
     func readBack(node: Int, label: String) -> EventLoopFuture<ReadBackFigures> {
-        let gets = ClientLoop(
-            ReadBack(node: node, ledger: ledger, workload: workload), clients: ReadBack.clients, system: system,
+        let loop = ClientLoop(
+            ReadBack(node: node, ledger: ledger), clients: ReadBack.clients, plan.retries, system: system,
             eventLoop: eventLoop, progress: ProgressLine(label: label))
-        return gets.run().assumeIsolated().map {
-            let source = gets.source
-            return ReadBackFigures(
-                keys: source.total, wrong: source.wrong, unanswered: source.unanswered,
-                firstFailure: source.firstFailure)
+        return loop.run().assumeIsolated().map { [keys = acknowledgedKeys] in
+            ReadBackFigures(
+                keys: keys, checked: loop.source.checked, wrongValues: loop.source.wrongValues,
+                obstacle: loop.stopReason ?? loop.record.firstFailure)
         }.nonisolated()
     }
 
-    private func puts(_ operations: Int, _ clients: Int) -> Puts {
-        let cycles = keys[clients] ?? KeyCycles(keys: ledger.keys.count, clients: clients)
+    private func load(_ total: Int?, readPercent: Int, _ clients: Int) -> Load {
+        let cycles = keys[clients] ?? KeyCycles(keys: plan.keys, clients: clients, seed: plan.seed)
         keys[clients] = cycles
-        return Puts(total: operations, ledger: ledger, keys: cycles)
+        return Load(total: total, readPercent: readPercent, ledger: ledger, keys: cycles)
     }
 
     private func run(
-        _ puts: Puts, _ clients: Int, _ rate: Int?, _ progress: ProgressLine?
+        _ load: Load, _ clients: Int, _ rate: Int?, _ progress: ProgressLine?
     ) -> EventLoopFuture<RunFigures> {
         let loop = ClientLoop(
-            puts, clients: clients, pace: rate.map { Pace(perSecond: $0) }, system: system, eventLoop: eventLoop,
-            progress: progress)
+            load, clients: clients, pace: rate.map { Pace(perSecond: $0) }, plan.retries, system: system,
+            eventLoop: eventLoop, progress: progress)
         system.findLeader()
         let start = ClockReading()
         return loop.run().assumeIsolated().map {
-            RunFigures(puts, loop.latency, loop.timeline, elapsed: start.elapsed(until: ClockReading()))
+            let elapsed = start.elapsed(until: ClockReading())
+            var figures = RunFigures(loop.record, loop.timeline, elapsed: elapsed)
+            figures.wrongValues = load.wrongValues
+            figures.stopReason = loop.stopReason
+            return figures
         }.nonisolated()
     }
 }

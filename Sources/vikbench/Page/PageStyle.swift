@@ -40,6 +40,7 @@ enum PageStyle {
         .end { text-anchor: end; }
         .middle { text-anchor: middle; }
         .grid { stroke: var(--line); }
+        .trouble { fill: var(--wrong); background: var(--wrong); opacity: .18; }
         .base { stroke: var(--soft); }
         .median { stroke: var(--ink); stroke-width: 1.5; }
         circle { fill: var(--log); }

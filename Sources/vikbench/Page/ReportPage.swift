@@ -1,5 +1,3 @@
-import FoundationEssentials
-
 /// `--report`: the results as a self-contained HTML page for sharing.
 struct ReportPage {
     let report: Report
@@ -39,8 +37,7 @@ struct ReportPage {
 
     private var header: Markup {
         let notes = report.notes.map { note -> Markup in
-            let isBad = note.hasPrefix("WRONG")
-            return "<li class=\"\(isBad ? "wrong" : "")\">\(note)</li>\n"
+            "<li class=\"\(note.isWarning ? "wrong" : "")\">\(note.text)</li>\n"
         }
         return """
             <header>
@@ -57,13 +54,19 @@ struct ReportPage {
         zip(0..., report.series).map { place, series in
             let medians = series.medians
             let colour = Chart.colour(place)
+            let gets = medians.gets.map { gets in
+                keyFigures([
+                    ("gets/s", decimal(gets.perSecond, 0)), ("latency p50", duration(gets.latency.p50)),
+                    ("p99", duration(gets.latency.p99)),
+                ])
+            }
             return """
                 <section>
                 <h2><i class="\(colour)"></i>\(clientsText(series.clients))</h2>
                 \(keyFigures([
                     ("commits/s", decimal(medians.commitsPerSecond, 0)),
                     ("latency p50", duration(medians.latency.p50)), ("p99", duration(medians.latency.p99)),
-                ]))\(TimelineChart(runs: series.runs, colour: colour).svg())</section>
+                ]))\(gets ?? "" as Markup)\(TimelineChart(runs: series.runs, colour: colour).html())</section>
 
                 """
         }
@@ -80,7 +83,7 @@ struct ReportPage {
         }
         return """
             <section>
-            <h2>Latency by percentile</h2>
+            <h2>Put latency by percentile</h2>
             \(LatencyChart(series: report.series).svg())\
             \(legend.count > 1 ? "<ul class=\"legend\">\(legend)</ul>" : "" as Markup)
             </section>
@@ -184,11 +187,11 @@ struct ReportPage {
     private var settings: [(String, String)] {
         let plan = report.plan
         let machine = report.machine
-        let data = "\(grouped(plan.keys)) keys of \(Workload.keyBytes) B, values of \(grouped(plan.valueSize)) B"
+        let data = "\(grouped(plan.keys)) keys of \(plan.keyBytes) B, values of \(grouped(plan.valueSize)) B"
         let gibibytes = Double(machine.memoryBytes) / 1_073_741_824
         let items: [(String, String?)] = [
-            ("Load", "\(Report.loop(plan.rate)), \(grouped(plan.operations)) puts per run"),
-            ("Runs", "\(plan.runs), after a warm-up of \(grouped(plan.warmup)) puts"),
+            ("Load", "\(plan.loopText), \(plan.runText)"),
+            ("Runs", "\(plan.runs), after a warm-up of \(plan.warmup.text(in: plan.unit))"),
             ("Data", data),
             ("Seed", "\(plan.seed)"),
             ("Processor", machine.processor),
@@ -197,7 +200,7 @@ struct ReportPage {
             ("File system", machine.fileSystem),
             ("fdatasync of 4 KiB", report.fdatasyncTime.map { "\(duration($0.inMicroseconds)), median" }),
             ("Version", report.version),
-            ("Measured", Date.now.formatted(.iso8601)),
+            ("Measured", report.date),
         ]
         return items.compactMap { name, value in value.map { (name, $0) } }
     }

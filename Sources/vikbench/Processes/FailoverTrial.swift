@@ -32,6 +32,7 @@ struct FailoverTrial {
         }
         try clients.eventLoop.submit { [session = clients.session] in session.value.stopPutting() }.wait()
         let puts = try load.wait()
+        if let reason = puts.stopReason { throw BenchmarkError(reason) }
         return Failovers(try result.get(), rate: rate, puts)
     }
 

@@ -3,10 +3,12 @@ struct Failovers: Sendable, Codable {
     var median: Double
     var max: Double
     var all: [Double]
-    /// Puts per second during the trial, and the outcomes of the unacknowledged puts.
+    /// Puts per second during the trial, and its failed attempts.
     var rate: Int
     var notApplied: Int
     var unknown: Int
+    /// Nil in the reports of earlier versions.
+    var failedAttempts: FailureCounts?
 
     enum CodingKeys: String, CodingKey {
         case rate, unknown
@@ -14,6 +16,7 @@ struct Failovers: Sendable, Codable {
         case max = "max_ms"
         case all = "all_ms"
         case notApplied = "not_applied"
+        case failedAttempts = "failed_attempts"
     }
 
     init(_ milliseconds: [Double], rate: Int, _ puts: RunFigures) {
@@ -23,5 +26,6 @@ struct Failovers: Sendable, Codable {
         self.rate = rate
         notApplied = puts.notApplied
         unknown = puts.unknown
+        failedAttempts = puts.failedAttempts
     }
 }

@@ -3,6 +3,7 @@ import Glibc
 import NIOCore
 import NIOPosix
 import VikClient
+import VikCommandLine
 import VikDB
 import VikWire
 
@@ -59,7 +60,17 @@ final class ServerCluster {
         try waitUntilReady(node)
     }
 
+    /// Says that the node's process has ended; nil while it runs.
+    func exitNotice(of node: Int) -> String? {
+        guard programs.hasEnded(servers[node].process) else { return nil }
+        return "its process has exited, and its log ends with: \(lastLine(of: servers[node].log))"
+    }
+
+    /// Throws if a node has exited, since killing the leader too might leave no majority.
     func waitForLeader() throws -> Int {
+        for node in servers.indices {
+            if let notice = exitNotice(of: node) { throw BenchmarkError("node \(node + 1) is down: \(notice)") }
+        }
         let deadline = ContinuousClock.now + Self.startTimeout
         while ContinuousClock.now < deadline {
             if let leader = metrics.firstIndex(where: { $0?["vikdb_is_leader"] == 1 }) { return leader }
@@ -96,9 +107,10 @@ extension ServerCluster {
         targets.map { $0.answer(to: "/metrics").map(MetricsSample.init) }
     }
 
-    /// Nil while there is no leader.
+    /// Nil while there is no leader, or if a node does not respond, whose share would be missing from the totals.
     var counters: SystemCounters? {
         let metrics = metrics
+        guard metrics.allSatisfy({ $0 != nil }) else { return nil }
         guard let leader = metrics.firstIndex(where: { $0?["vikdb_is_leader"] == 1 }) else { return nil }
         func own(_ name: String) -> Double { metrics[leader]?[name] ?? 0 }
         let stages = Stage.allCases.map { stage in
@@ -123,12 +135,10 @@ extension APITarget {
     /// The body of a successful response, or nil if the request fails.
     fileprivate func answer(to path: String) -> String? {
         var configuration = VikClient.Configuration()
-        configuration.eventLoopGroup = Self.eventLoops
+        configuration.eventLoopGroup = ConnectionSettings.eventLoops
         configuration.triesEveryEndpoint = true
         let db = VikClient(targets: [self], timeout: .zero, configuration: configuration)
-        let body = Self.eventLoops.next().makeFutureWithTask { try await db.send(APIRequest(.get, path)) }
+        let body = ConnectionSettings.eventLoops.next().makeFutureWithTask { try await db.send(APIRequest(.get, path)) }
         return (try? body.wait()).map { String(buffer: $0) }
     }
-
-    private static let eventLoops = MultiThreadedEventLoopGroup(numberOfThreads: 1)
 }

@@ -43,7 +43,7 @@ struct Comparison: Sendable {
     }
 
     let earlier: EarlierReport
-    /// One group per client count, one for failovers and one for the disk.
+    /// One group per client count, then failovers, the disk and failed attempts.
     let groups: [Group]
     /// The earlier benchmark's machine, if it differs from this one.
     private let otherMachine: MachineFacts?
@@ -68,7 +68,20 @@ struct Comparison: Sendable {
         let others = [("failover", failover), ("the disk", disk)].compactMap { title, figure in
             figure.map { Group(title: title, figures: [$0]) }
         }
-        groups = loads + others
+        groups = loads + others + Self.failures(earlier: earlier.series.flatMap(\.runs), now: report.runs)
+    }
+
+    /// Totals, because a median would hide the failures of one run. Empty if neither side had any.
+    private static func failures(earlier: [RunFigures], now: [RunFigures]) -> [Group] {
+        func total(_ name: String, _ count: (RunFigures) -> Int?) -> ComparedFigure? {
+            let sums = [earlier, now].map { runs in Double(runs.compactMap(count).reduce(0, +)) }
+            return sums == [0, 0] ? nil : ComparedFigure(name, 0, earlier: [sums[0]], now: [sums[1]])
+        }
+        let causes = Set((earlier + now).flatMap { $0.failedAttempts?.sorted.map(\.cause) ?? [] }).sorted()
+        let byOutcome = [total("puts not applied") { $0.notApplied }, total("puts unknown") { $0.unknown }]
+        let byCause = causes.map { cause in total("cause: \(cause)") { $0.failedAttempts?.byCause[cause] } }
+        let figures = (byOutcome + byCause).compactMap { $0 }
+        return figures.isEmpty ? [] : [Group(title: "failed attempts in all runs", figures: figures)]
     }
 
     var text: String {
@@ -87,7 +100,8 @@ struct Comparison: Sendable {
     /// Notes that explain the comparison.
     var notes: [String] {
         let legend = "clear: the medians differ by more than the range of the runs on either side; ?: only one run"
-        guard let otherMachine else { return [legend] }
-        return [legend, "the earlier report is from a different machine or system: \(otherMachine.summary)"]
+        let machine = otherMachine.map { "the earlier report is from a different machine or system: \($0.summary)" }
+        let problem = earlier.problem.map { "the earlier benchmark was not verified: \($0)" }
+        return [legend, machine, problem].compactMap { $0 }
     }
 }

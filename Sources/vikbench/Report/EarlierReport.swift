@@ -1,5 +1,6 @@
 import FoundationEssentials
 import Glibc
+import VikDB
 
 /// The `--json` report of an earlier benchmark, for `--compare`.
 struct EarlierReport {
@@ -9,6 +10,8 @@ struct EarlierReport {
     let fdatasync: Double?
     /// Nil if the report comes from a version that did not record it.
     let machine: MachineFacts?
+    /// Why it was not verified.
+    let problem: String?
 
     /// Throws if the report's settings are not comparable with `plan`.
     init(path: String, for plan: ClusterPlan) throws {
@@ -30,6 +33,7 @@ struct EarlierReport {
         failovers = document.failovers
         fdatasync = document.fdatasync
         machine = document.machine
+        problem = document.problem.map(LogText.escaped)
     }
 
     private static func differences(_ earlier: EarlierDocument, _ plan: ClusterPlan) -> [String] {
@@ -40,13 +44,18 @@ struct EarlierReport {
         }
         compare("the mode", "\"\(settings.mode)\"", "\"\(plan.mode)\"")
         compare("the number of nodes", "\(settings.nodes)", "\(plan.nodes)")
-        compare("the load", Report.loop(settings.rate), Report.loop(plan.rate))
+        compare("the load", loop(settings.rate), loop(plan.rate))
+        compare("the share of gets", "\(settings.reads ?? 0) %", "\(plan.readPercent) %")
         compare("the size of values", "\(settings.valueSize) B", "\(plan.valueSize) B")
         let counts = earlier.allSeries.map(\.clients)
         if !Set(counts).isSuperset(of: plan.clients) {
             compare("the number of clients", listed(counts), listed(plan.clients))
         }
         return differences
+    }
+
+    private static func loop(_ rate: Int?) -> String {
+        rate.map { "an open loop of \(grouped($0))/s" } ?? "a closed loop"
     }
 
     private static func listed(_ counts: [Int]) -> String {
@@ -63,10 +72,11 @@ private struct EarlierDocument: Decodable {
     let failovers: Failovers?
     let fdatasync: Double?
     let machine: MachineFacts?
+    let problem: String?
     let settings: SettingsDocument
 
     enum CodingKeys: String, CodingKey {
-        case runs, series, machine, settings
+        case runs, series, machine, problem, settings
         case failovers = "failover"
         case fdatasync = "fdatasync_us_p50"
     }

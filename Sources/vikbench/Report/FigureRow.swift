@@ -17,11 +17,19 @@ struct FigureRow: Sendable {
     static let all: [FigureRow] =
         [
             FigureRow("commits/s", 0) { $0.commitsPerSecond },
+            FigureRow("latency mean, us", 0) { $0.latency.mean },
             FigureRow("latency p50, us", 0) { $0.latency.p50 },
             FigureRow("latency p90, us", 0) { $0.latency.p90 },
             FigureRow("latency p99, us", 0) { $0.latency.p99 },
             FigureRow("latency p99.9, us", 0) { $0.latency.p999 },
             FigureRow("latency max, us", 0) { $0.latency.max },
+            FigureRow("gets/s", 0) { $0.gets?.perSecond },
+            FigureRow("get latency mean, us", 0) { $0.gets?.latency.mean },
+            FigureRow("get latency p50, us", 0) { $0.gets?.latency.p50 },
+            FigureRow("get latency p90, us", 0) { $0.gets?.latency.p90 },
+            FigureRow("get latency p99, us", 0) { $0.gets?.latency.p99 },
+            FigureRow("get latency p99.9, us", 0) { $0.gets?.latency.p999 },
+            FigureRow("get latency max, us", 0) { $0.gets?.latency.max },
             FigureRow("time at the leader, mean, us", 0) { $0.leaderTime },
         ]
         + Stage.allCases.map { stage in
@@ -33,6 +41,7 @@ struct FigureRow: Sendable {
             FigureRow("CPU us per commit, whole process", 1) { $0.cpuPerCommit },
             FigureRow("CPU us per commit, all nodes", 1) { $0.nodeCPUPerCommit },
             FigureRow("CPU us per commit, client thread alone", 1) { $0.clientCPUPerCommit },
+            FigureRow("elapsed time, s", 1) { $0.elapsedSeconds },
         ]
 }
 
@@ -52,4 +61,4 @@ func decimal(_ value: Double, _ decimals: Int) -> String {
     return "\(grouped(tenths / 10)).\(tenths % 10)"
 }
 
-func clientsText(_ count: Int) -> String { "\(grouped(count)) \(count == 1 ? "client" : "clients")" }
+func clientsText(_ count: Int) -> String { counted(count, "client") }

@@ -1,3 +1,4 @@
+import FoundationEssentials
 import NIOCore
 import VikClient
 import VikDB
@@ -5,31 +6,58 @@ import VikWire
 
 /// The results of a benchmark as text; ``ReportDocument`` has them as JSON.
 struct Report: Sendable {
+    enum Ending: Sendable, Equatable {
+        case completed
+        case interrupted
+        case failed(String)
+    }
+
     let plan: ClusterPlan
-    /// One series per client count.
-    let series: [Series]
-    let readBacks: [ReadBackFigures]
+    /// When the benchmark started, in ISO 8601.
+    let date: String = Date.now.formatted(.iso8601)
+    /// One series per client count that has a run.
+    private(set) var series: [Series] = []
+    /// Of all runs and warm-ups.
+    var wrongValues = WrongValues()
+    var readBacks: [ReadBackFigures] = []
+    var ending: Ending = .completed
     /// The latency of one fdatasync on this machine's disk; nil for external nodes.
     var fdatasyncTime: TimeAmount?
     var failovers: Failovers?
-    let machine: MachineFacts
+    var machine = MachineFacts(filesIn: nil)
     /// The nodes' version, if known.
     var version: String?
 
-    /// No disk is this fast, but a file system in memory is.
-    private static let implausibleSyncTime: TimeAmount = .microseconds(5)
+    init(_ plan: ClusterPlan) {
+        self.plan = plan
+    }
 
-    var isVerified: Bool { readBacks.allSatisfy(\.isRight) }
+    /// A run in which no put succeeded has no figures to show.
+    mutating func add(_ run: RunFigures, clients: Int) {
+        wrongValues.add(run.wrongValues)
+        guard run.acknowledged > 0 else { return }
+        if let position = series.firstIndex(where: { $0.clients == clients }) {
+            series[position].runs.append(run)
+        } else {
+            series.append(Series(clients: clients, runs: [run]))
+        }
+    }
+
+    var runs: [RunFigures] { series.flatMap(\.runs) }
+    var failures: FailureCounts { FailureCounts(sumOf: runs.compactMap(\.failedAttempts)) }
+    var isVerified: Bool { problem == nil }
+    var verifiedKeys: Int { readBacks.map(\.checked).max() ?? 0 }
 
     var text: String {
-        (setting + [""] + table + [""] + failoverLines + notes).map { $0 + "\n" }.joined()
+        let lines: [[String]] = [setting, [""], table, [""], failoverLines, notes.map(\.text)]
+        return lines.joined().map { $0 + "\n" }.joined()
     }
 
     /// Describes the system under test.
     var subject: String {
         switch plan.subject {
         case .nodes(let count, _), .processes(let count, _): "\(count) \(count == 1 ? "node" : "nodes") \(plan.mode)"
-        case .targets(let targets, _, _): "\(targets.map(\.address).joined(separator: ", ")): \(plan.mode)"
+        case .target(let cluster): "\(cluster.targets.map(\.address).joined(separator: ", ")): \(plan.mode)"
         }
     }
 
@@ -39,15 +67,11 @@ struct Report: Sendable {
         let clients = plan.clients.map(grouped).joined(separator: ", ")
         return [
             subject,
-            "\(Self.loop(plan.rate)) of \(clients) \(plan.clients == [1] ? "client" : "clients"), "
-                + "\(grouped(plan.operations)) puts per run, values of \(grouped(plan.valueSize)) B, "
-                + "\(grouped(plan.keys)) keys of \(Workload.keyBytes) B, seed \(plan.seed)",
-            "warm-up of \(grouped(plan.warmup)) puts discarded; \(runs)",
+            "\(plan.loopText) of \(clients) \(plan.clients == [1] ? "client" : "clients"), "
+                + "\(plan.runText), values of \(grouped(plan.valueSize)) B, "
+                + "\(grouped(plan.keys)) keys of \(plan.keyBytes) B, seed \(plan.seed)",
+            "warm-up of \(plan.warmup.text(in: plan.unit)) discarded; \(runs); started \(date)",
         ]
-    }
-
-    static func loop(_ rate: Int?) -> String {
-        rate.map { "open loop of \(grouped($0)) puts/s" } ?? "closed loop"
     }
 
     private var table: [String] {
@@ -91,32 +115,8 @@ struct Report: Sendable {
                 + "the next put was acknowledged, median \(decimal(failovers.median, 0)) ms, at most "
                 + "\(decimal(failovers.max, 0)) ms",
             "  each in ms: " + failovers.all.map { decimal($0, 0) }.joined(separator: " "),
-            "  puts meanwhile: \(grouped(failovers.notApplied)) not applied, \(grouped(failovers.unknown)) unknown",
+            "  puts meanwhile: \(counted(failovers.notApplied, "attempt")) not applied, \(grouped(failovers.unknown)) unknown",
+            "  by cause: \((failovers.failedAttempts ?? FailureCounts()).text)",
         ]
-    }
-
-    /// Caveats and the result of the verification.
-    var notes: [String] {
-        var lines: [String] = []
-        if let fdatasyncTime, fdatasyncTime < Self.implausibleSyncTime {
-            lines.append("fdatasync is too fast for a real disk: choose another directory with --dir")
-        }
-        let runs = series.flatMap(\.runs)
-        let notApplied = runs.reduce(0) { $0 + $1.notApplied }
-        let unknown = runs.reduce(0) { $0 + $1.unknown }
-        if notApplied + unknown > 0 {
-            let reason = runs.compactMap(\.firstFailure).first.map { " (first: \($0))" } ?? ""
-            lines.append("failed puts: \(grouped(notApplied)) not applied, \(grouped(unknown)) unknown\(reason)")
-        }
-        for (node, readBack) in readBacks.enumerated() where !readBack.isRight {
-            lines.append(
-                "WRONG at node \(node + 1): of \(grouped(readBack.keys)) acknowledged keys \(grouped(readBack.wrong)) "
-                    + "are wrong, \(grouped(readBack.unanswered)) unanswered (first: \(readBack.firstFailure ?? ""))")
-        }
-        if isVerified, let keys = readBacks.first?.keys {
-            let nodes = readBacks.count == 1 ? "the node" : "each of \(readBacks.count) nodes"
-            lines.append("verified: all \(grouped(keys)) acknowledged keys read back correctly from \(nodes)")
-        }
-        return lines
     }
 }

@@ -7,7 +7,8 @@ struct ReportDocument: Encodable {
     private let report: Report
 
     enum CodingKeys: String, CodingKey {
-        case verified, runs, series, settings, machine, version
+        case verified, interrupted, problem, runs, series, settings, machine, version, date
+        case wrongGets = "wrong_gets"
         case failovers = "failover"
         case fdatasync = "fdatasync_us_p50"
         case verifiedKeys = "verified_keys"
@@ -19,7 +20,7 @@ struct ReportDocument: Encodable {
 
     func encode(to encoder: any Encoder) throws {
         var container = encoder.container(keyedBy: CodingKeys.self)
-        if let series = report.series.first, report.series.count == 1 {
+        if let series = report.series.first, report.plan.clients.count == 1 {
             // The medians share one object with the rest.
             try series.medians.encode(to: encoder)
             try container.encode(series.runs, forKey: .runs)
@@ -29,7 +30,11 @@ struct ReportDocument: Encodable {
         try container.encodeIfPresent(report.fdatasyncTime.map { rounded($0.inMicroseconds) }, forKey: .fdatasync)
         try container.encodeIfPresent(report.failovers, forKey: .failovers)
         try container.encode(report.isVerified, forKey: .verified)
-        try container.encode(report.readBacks.first?.keys ?? 0, forKey: .verifiedKeys)
+        try container.encode(report.verifiedKeys, forKey: .verifiedKeys)
+        try container.encodeIfPresent(report.problem, forKey: .problem)
+        try container.encode(report.ending == .interrupted, forKey: .interrupted)
+        try container.encode(report.wrongValues.count, forKey: .wrongGets)
+        try container.encode(report.date, forKey: .date)
         try container.encode(SettingsDocument(report.plan), forKey: .settings)
         try container.encode(report.machine, forKey: .machine)
         try container.encodeIfPresent(report.version, forKey: .version)
@@ -57,8 +62,14 @@ struct SettingsDocument: Codable {
     let mode: String
     let nodes: Int
     let targets: [String]?
-    let ops: Int
-    let warmup: Int
+    let prefix: String?
+    /// A run, and likewise the warm-up, has either a number of operations or a duration.
+    let ops: Int?
+    let durationSeconds: Double?
+    let warmup: Int?
+    let warmupSeconds: Double?
+    /// Nil in the reports of earlier versions, which had no gets.
+    let reads: Int?
     let runs: Int
     /// Nil if there are several client counts.
     let clients: Int?
@@ -68,16 +79,22 @@ struct SettingsDocument: Codable {
     let seed: UInt64
 
     enum CodingKeys: String, CodingKey {
-        case mode, nodes, targets, ops, warmup, runs, clients, rate, keys, seed
+        case mode, nodes, targets, prefix, ops, warmup, reads, runs, clients, rate, keys, seed
+        case durationSeconds = "duration_seconds"
+        case warmupSeconds = "warmup_seconds"
         case valueSize = "value_size"
     }
 
     init(_ plan: ClusterPlan) {
         mode = plan.mode
         nodes = plan.nodes
-        targets = if case .targets(let targets, _, _) = plan.subject { targets.map(\.address) } else { nil }
-        ops = plan.operations
-        warmup = plan.warmup
+        targets = plan.target?.targets.map(\.address)
+        prefix = plan.keyFolder
+        ops = plan.length.operations
+        durationSeconds = plan.length.time?.inSeconds
+        warmup = plan.warmup.operations
+        warmupSeconds = plan.warmup.time?.inSeconds
+        reads = plan.readPercent
         runs = plan.runs
         clients = plan.clients.count == 1 ? plan.clients[0] : nil
         rate = plan.rate

@@ -1,25 +1,52 @@
 import FoundationEssentials
 import Glibc
+import VikDB
 
-/// A file named by a flag. Created before the benchmark starts, so that a bad path does not waste a whole run.
-struct OutputFile {
-    private let flag: String
-    private let path: String
+/// Where a report goes: a file named by a flag, or a standard stream.
+struct OutputFile: Sendable {
+    private enum Destination {
+        case path(String)
+        case stream(Int32)
+    }
 
+    private let destination: Destination
+    /// For messages.
+    private let name: String
+
+    static let standardOutput = OutputFile(.stream(STDOUT_FILENO), name: "standard output")
+
+    private init(_ destination: Destination, name: String) {
+        self.destination = destination
+        self.name = name
+    }
+
+    /// Checks the path now, so that a bad one does not waste a whole run, but changes nothing before ``write(_:)``.
+    ///
+    /// - Parameter path: `-` for standard output.
     init(_ flag: String, path: String) throws {
-        self.flag = flag
-        self.path = path
-        guard let file = fopen(path, "a") else {
-            throw BenchmarkError("cannot write \(flag) \(path): \(String(cString: strerror(errno)))")
+        guard path != "-" else {
+            self = .standardOutput
+            return
         }
-        fclose(file)
+        self.init(.path(path), name: "\(flag) \(path)")
+        if let code = Self.obstacle(at: path) { throw failure(code) }
+    }
+
+    /// Where the text report goes: standard output, unless one of `files` does.
+    static func forText(beside files: [OutputFile?]) -> OutputFile {
+        let isTaken = files.contains { if case .stream = $0?.destination { true } else { false } }
+        return isTaken ? OutputFile(.stream(STDERR_FILENO), name: "standard error") : .standardOutput
     }
 
     func write(_ text: String) throws {
-        do {
-            try Data(text.utf8).write(to: URL(filePath: path))
-        } catch {
-            throw BenchmarkError("cannot write \(flag) \(path): \(error)")
+        switch destination {
+        case .stream(let descriptor): try write(text, to: descriptor)
+        case .path(let path):
+            let descriptor = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0o666)
+            guard descriptor >= 0 else { throw failure(errno) }
+            let written = Result { try write(text, to: descriptor) }
+            guard close(descriptor) == 0 else { throw failure(errno) }
+            try written.get()
         }
     }
 
@@ -27,5 +54,33 @@ struct OutputFile {
         let encoder = JSONEncoder()
         encoder.outputFormatting = [.prettyPrinted, .sortedKeys, .withoutEscapingSlashes]
         try write(String(decoding: encoder.encode(report), as: UTF8.self) + "\n")
+    }
+
+    private func write(_ text: String, to descriptor: Int32) throws {
+        var rest = Array(text.utf8)[...]
+        while !rest.isEmpty {
+            let count = rest.withUnsafeBytes { Glibc.write(descriptor, $0.baseAddress, $0.count) }
+            guard count >= 0 || errno == EINTR else { throw failure(errno) }
+            rest = rest.dropFirst(max(count, 0))
+        }
+    }
+
+    /// The error that writing to `path` would cause. It opens no existing file, which would end a pipe's reader.
+    private static func obstacle(at path: String) -> Int32? {
+        var status = stat()
+        if stat(path, &status) == 0 {
+            if status.st_mode & S_IFMT == S_IFDIR { return EISDIR }
+            return access(path, W_OK) == 0 ? nil : errno
+        }
+        let descriptor = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
+        // A link to a file that does not exist yet is left to the write.
+        guard descriptor >= 0 else { return errno == EEXIST ? nil : errno }
+        close(descriptor)
+        unlink(path)
+        return nil
+    }
+
+    private func failure(_ code: Int32) -> BenchmarkError {
+        BenchmarkError("cannot write \(name): \(errorText(code))")
     }
 }

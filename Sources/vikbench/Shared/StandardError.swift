@@ -1,4 +1,5 @@
 import Glibc
+import VikDB
 
 /// A status line that replaces itself, shown only if standard error is a terminal.
 struct ProgressLine: Sendable {
@@ -7,8 +8,8 @@ struct ProgressLine: Sendable {
     private static let isShown = isatty(STDERR_FILENO) == 1
     private static let clearLine = "\r\u{1B}[K"
 
-    func show(_ done: Int, of total: Int) {
-        Self.write("\(label): \(grouped(done)) of \(grouped(total))")
+    func show(_ text: String) {
+        Self.write("\(label): \(text)")
     }
 
     static func write(_ text: String) {
@@ -20,8 +21,10 @@ struct ProgressLine: Sendable {
     }
 }
 
-func printError(_ line: String) {
-    writeToStandardError(line + "\n")
+/// Prints an error or a warning, in place of the progress line.
+func printNotice(_ sentence: String) {
+    ProgressLine.clear()
+    writeToStandardError("vikbench: \(LogText.escaped(sentence))\n")
 }
 
 private func writeToStandardError(_ text: String) {

@@ -1,4 +1,5 @@
 import Histogram
+import NIOCore
 
 /// The library's histogram under another name, because VikDB has a `Histogram` too.
 typealias Latencies = Histogram<UInt64>
@@ -14,6 +15,15 @@ func median(_ values: [Double]) -> Double {
 /// Rounds to two decimals; the clocks are not more precise.
 func rounded(_ value: Double) -> Double {
     (value * 100).rounded() / 100
+}
+
+/// `1 put`, `2,000 puts`.
+func counted(_ count: Int, _ noun: String) -> String { "\(grouped(count)) \(noun)\(count == 1 ? "" : "s")" }
+
+/// `30 s`, `0.25 s`.
+func secondsText(_ time: TimeAmount) -> String {
+    let seconds = time.inSeconds
+    return seconds == seconds.rounded() ? "\(grouped(Int(seconds))) s" : "\(seconds) s"
 }
 
 /// The number with commas between thousands.

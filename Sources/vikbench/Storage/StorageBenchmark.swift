@@ -21,13 +21,13 @@ struct StorageBenchmark {
     }
 
     /// Runs the workloads, and calls `report` with the figures of each when it ends.
-    mutating func run(_ report: (StorageFigures) -> Void) throws {
+    mutating func run(_ report: (StorageFigures) throws -> Void) throws {
         for workload in plan.workloads {
             if workload.isFresh { try startAfresh() }
             ProgressLine.write(workload.rawValue)
             let figures = try measure(workload)
             ProgressLine.clear()
-            report(figures)
+            try report(figures)
         }
         try store.close()
     }

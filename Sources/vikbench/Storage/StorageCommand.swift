@@ -1,5 +1,5 @@
 import ArgumentParser
-import Glibc
+import VikCommandLine
 import VikDB
 import VikWire
 
@@ -25,7 +25,7 @@ struct StorageCommand: ParsableCommand {
               peak_memory_bytes    peak resident memory over all workloads
 
             Bytes on disk include log segments at their preallocated size of 64 MiB.
-            """)
+            """, version: Main.version)
 
     @Argument(help: ArgumentHelp("Workloads to run, in this order.", valueName: "workload,…"))
     var workloads: String
@@ -35,19 +35,22 @@ struct StorageCommand: ParsableCommand {
     var reads: Int?
     @Option(help: ArgumentHelp("Writes per thread (default: --num).", valueName: "count"))
     var writes: Int?
-    @Option(help: ArgumentHelp("Key size.", valueName: "bytes"))
+    @Option(help: .value("size", "Key size.", default: "16"), transform: FlagValues.size(keySizes))
     var keySize = 16
-    @Option(help: ArgumentHelp("Value size.", valueName: "bytes"))
+    @Option(
+        help: .value("size", "Value size.", default: "256"), transform: FlagValues.size(0...WireLimits.maxValueBytes))
     var valueSize = 256
     @Option(help: ArgumentHelp("Threads that run the workload.", valueName: "count"))
     var threads = 1
     @Option(help: ArgumentHelp("Keys that seekrandom reads after each seek.", valueName: "count"))
     var seekNexts = 100
-    @Option(help: ArgumentHelp("Size of the block cache.", valueName: "bytes"))
+    @Option(help: size("Size of the block cache.", \.blockCacheBytes), transform: FlagValues.size(cacheSizes))
     var cacheSize = EngineOptions().blockCacheBytes
-    @Option(help: ArgumentHelp("Memory for filters and indexes.", valueName: "bytes"))
+    @Option(help: size("Memory for filters and indexes.", \.indexCacheBytes), transform: FlagValues.size(cacheSizes))
     var indexCacheSize: Int = EngineOptions().indexCacheBytes
-    @Option(help: ArgumentHelp("Size of a memtable.", valueName: "bytes"))
+    @Option(
+        help: size("Size of a memtable.", \.memtableMaxBytes),
+        transform: FlagValues.size(EngineOptions.minMemtableBytes...Memtable.maxCapacity))
     var memtableSize = EngineOptions().memtableMaxBytes
     @Option(help: ArgumentHelp("Threads that share a large merge.", valueName: "count"))
     var mergeThreads: Int = EngineOptions().mergeThreads
@@ -64,30 +67,37 @@ struct StorageCommand: ParsableCommand {
     @Option(
         help: ArgumentHelp("Keep the store in this directory, and reuse one that is already there.", valueName: "dir"))
     var db: String?
-    @Option(help: ArgumentHelp("Also write the figures to this file as JSON.", valueName: "file"))
+    @Option(help: ArgumentHelp("Also write the figures to this file as JSON; - is standard output.", valueName: "file"))
     var json: String?
+
+    /// The keys of readmissing have one more byte.
+    private static let keySizes: ClosedRange<Int> = StoragePlan.minimumKeyBytes...WireLimits.maxKeyBytes - 1
+    private static let cacheSizes: ClosedRange<Int> = 0...1 << 50
+
+    private static func size(_ text: String, _ option: KeyPath<EngineOptions, Int>) -> ArgumentHelp {
+        .value("size", text, default: FlagValues.text(ofSize: EngineOptions()[keyPath: option]))
+    }
 
     func run() throws {
         let plan = try plan()
         let output = try json.map { path in try OutputFile("--json", path: path) }
-        print(setting(plan))
-        let figures = try measure(plan)
+        let text = OutputFile.forText(beside: [output])
+        try text.write(setting(plan) + "\n")
+        let figures = try measure(plan, text)
         let memory = PeakMemory.bytes
-        print("memory of the process, at most: \(grouped(memory >> 20)) MiB")
+        try text.write("memory of the process, at most: \(grouped(memory >> 20)) MiB\n")
         try output?.write(
             json: Document(settings: Document.Settings(plan), workloads: figures, peakMemoryBytes: memory))
     }
 
-    private func measure(_ plan: StoragePlan) throws -> [StorageFigures] {
+    private func measure(_ plan: StoragePlan, _ text: OutputFile) throws -> [StorageFigures] {
         defer { ProgressLine.clear() }
         let scratch = db == nil ? try ScratchDirectory(parent: dir) : nil
         defer { scratch?.remove() }
         var all: [StorageFigures] = []
         var benchmark = try StorageBenchmark(plan, in: db ?? scratch!.path)
         try benchmark.run { figures in
-            print(figures.text, terminator: "")
-            // Standard output is buffered if it is a pipe.
-            fflush(nil)
+            try text.write(figures.text)
             all.append(figures)
         }
         return all
@@ -105,15 +115,9 @@ struct StorageCommand: ParsableCommand {
         try check("--num", num, 1...StoragePlan.maximumKeys)
         try check("--reads", reads ?? num, 1...StoragePlan.maximumKeys)
         try check("--writes", writes ?? num, 1...StoragePlan.maximumKeys)
-        // The keys of readmissing have one more byte.
-        try check("--key-size", keySize, StoragePlan.minimumKeyBytes...WireLimits.maxKeyBytes - 1)
-        try check("--value-size", valueSize, 0...WireLimits.maxValueBytes)
         try check("--threads", threads, 1...StoragePlan.maximumThreads)
         try check("--seek-nexts", seekNexts, 0...StoragePlan.maximumKeys)
-        try check("--cache-size", cacheSize, 0...Int.max)
-        try check("--index-cache-size", indexCacheSize, 0...Int.max)
         try check("--merge-threads", mergeThreads, 1...EngineOptions.maxMergeThreads)
-        try check("--memtable-size", memtableSize, EngineOptions.minMemtableBytes...Memtable.maxCapacity)
         if db != nil, dir != nil { throw ValidationError("--dir is for a temporary store: it has no effect with --db") }
         var engine = EngineOptions()
         engine.blockCacheBytes = cacheSize

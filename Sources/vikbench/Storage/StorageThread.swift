@@ -136,6 +136,7 @@ struct StorageThread {
         let now = MonotonicClock.now
         guard now - lastProgress > Self.progressInterval else { return }
         lastProgress = now
-        ProgressLine(label: workload.rawValue).show(counts.operations * plan.threads, of: operations * plan.threads)
+        let done = grouped(counts.operations * plan.threads)
+        ProgressLine(label: workload.rawValue).show("\(done) of \(grouped(operations * plan.threads))")
     }
 }

@@ -1,4 +1,3 @@
-import FoundationEssentials
 import NIOCore
 import NIOHTTP1
 import NIOPosix
@@ -20,6 +19,9 @@ final class HTTPClients: SystemUnderTest {
     private var leader: APITarget
     private var nextGuess = 0
     private var hasFailed = false
+    private var hasAcknowledgement: Bool = false
+    /// Whether followers are asked to forward puts, because the leader cannot be reached from here.
+    private var forwards: Bool = false
     private var awaited: AwaitedAcknowledgement?
 
     private struct AwaitedAcknowledgement {
@@ -80,6 +82,7 @@ final class HTTPClients: SystemUnderTest {
     }
 
     private func noteAcknowledgement(by node: APITarget) {
+        hasAcknowledgement = true
         guard let awaited, node != awaited.dead else { return }
         self.awaited = nil
         awaited.found.succeed(.now())
@@ -90,7 +93,7 @@ final class HTTPClients: SystemUnderTest {
         let target =
             switch operation {
             case .put: leader
-            case .get(_, let node): targets[node]
+            case .get(_, let node): node.map { targets[$0] } ?? leader
             }
         if let connection = clients[client].connection {
             if connection.target == target, connection.isUsable {
@@ -106,7 +109,9 @@ final class HTTPClients: SystemUnderTest {
 
     private func send(_ operation: Operation, on connection: TargetConnection) {
         switch operation {
-        case .put(let write): connection.send(.PUT, workload.path(write.key), body: workload.body(write))
+        case .put(let write):
+            let path = workload.path(write.key)
+            connection.send(.PUT, forwards ? path + "?forward=true" : path, body: workload.body(write))
         case .get(let key, _):
             connection.send(.GET, workload.path(key) + "?consistency=linearizable", body: nil)
         }
@@ -139,8 +144,7 @@ final class HTTPClients: SystemUnderTest {
                     clients[client].connection = connection
                     send(client)
                 } catch {
-                    hasFailed = true
-                    complete(client, .rejected("cannot connect to \(target.address): \(error)"))
+                    fail(client, .transient, cause: TargetConnection.cause(of: error), at: target)
                 }
             }
     }
@@ -148,11 +152,9 @@ final class HTTPClients: SystemUnderTest {
     private func handle(_ event: TargetConnection.Event, of client: Int, from connection: TargetConnection) {
         guard clients[client].connection === connection else { return }
         switch event {
-        case .closed(let reason):
+        case .closed(let cause):
             clients[client].connection = nil
-            guard clients[client].operation != nil else { return }
-            hasFailed = true
-            complete(client, .unknown(reason))
+            fail(client, .unknown, cause: cause, at: connection.target)
         case .response(let response):
             guard let operation = clients[client].operation else { return }
             if response.status == .temporaryRedirect, case .put = operation, !clients[client].wasRedirected,
@@ -166,11 +168,23 @@ final class HTTPClients: SystemUnderTest {
                 switch outcome {
                 case .acknowledged: noteAcknowledgement(by: connection.target)
                 case .value: break
-                case .rejected, .unknown: hasFailed = true
+                case .failed: hasFailed = true
                 }
                 complete(client, outcome)
             }
         }
+    }
+
+    /// Ends the client's attempt, if it has one, because its connection has failed.
+    private func fail(_ client: Int, _ kind: AttemptFailure.Kind, cause: String, at target: APITarget) {
+        guard clients[client].operation != nil else { return }
+        hasFailed = true
+        let reason = "\(target): \(cause)"
+        if clients[client].wasRedirected, !hasAcknowledgement, !forwards {
+            forwards = true
+            printNotice("puts go through a follower, because the leader cannot be reached at \(reason)")
+        }
+        complete(client, .failed(AttemptFailure(kind, cause: cause, reason: reason)))
     }
 
     private func complete(_ client: Int, _ outcome: Outcome) {
@@ -185,7 +199,7 @@ final class HTTPClients: SystemUnderTest {
             guard let self else { return }
             let oldest = NIODeadline.now() - Self.answerTimeout
             for client in clients where client.operation != nil && client.started < oldest {
-                client.connection?.close()
+                client.connection?.timeOut()
             }
             scheduleSweep()
         }
@@ -195,29 +209,5 @@ final class HTTPClients: SystemUnderTest {
     private static func target(of location: String) -> APITarget? {
         let parts = location.split(separator: "/", maxSplits: 3, omittingEmptySubsequences: false)
         return parts.count == 4 ? try? APITarget(url: parts[..<3].joined(separator: "/")) : nil
-    }
-}
-
-extension TargetConnection.Response {
-    private struct Answer: Decodable {
-        /// Base64 in JSON.
-        var value: Data?
-        var error: String?
-        var outcome: String?
-    }
-
-    fileprivate func outcome(of operation: Operation) -> Outcome {
-        // The response body of a successful put is not needed, so skip parsing it.
-        if case .put = operation, status == .ok { return .acknowledged }
-        let answer = try? JSONDecoder().decode(Answer.self, from: Data(body.readableBytesView))
-        let failure = "\(status.code): \(answer?.error ?? "no reason given")"
-        switch operation {
-        case .get where status == .ok && answer?.value != nil: return .value(answer?.value.map { Array($0) })
-        case .get where status == .notFound: return .value(nil)
-        case .get: return .rejected(failure)
-        case .put where (300..<500).contains(status.code) || answer?.outcome == "not_applied":
-            return .rejected(failure)
-        case .put: return .unknown(failure)
-        }
     }
 }

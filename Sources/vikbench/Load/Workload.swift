@@ -3,8 +3,8 @@ import VikDB
 import VikWire
 
 /// One put. Its value begins with its unique number.
-struct Write {
-    let key: Int
+package struct Write: Equatable {
+    package let key: Int
     let number: UInt64
 }
 
@@ -13,19 +13,24 @@ struct Write {
 /// A key has 12 bytes: 6 that look random, so that puts do not arrive in key order, then its number. A value is the
 /// write's number in 6 bytes, then filler that all values share. Both parts of a value, and of a key, are multiples of
 /// three bytes, so each has its own Base64 text: only 8 characters of a prebuilt request body change from put to put.
-struct Workload: Sendable {
-    static let keyBytes = 12
+///
+/// In a cluster with other data, a key is printable instead: a folder, then the Base64 text of those 12 bytes.
+package struct Workload: Sendable {
+    private static let keyBytes = 12
     static let stampBytes = 6
 
     private let seed: UInt64
+    private let folder: String?
     private let filler: [UInt8]
     private let commandTemplate: ByteBuffer
     private let bodyTemplate: ByteBuffer
 
-    init(valueSize: Int, seed: UInt64) {
+    /// - Parameter folder: what printable keys begin with, or nil for binary keys. Only ``path(_:)`` uses it.
+    package init(valueSize: Int, seed: UInt64, folder: String?) {
         precondition(valueSize >= Self.stampBytes, "a value must have room for its number")
         var random = SplitMix64(seed: seed)
         self.seed = random.next()
+        self.folder = folder
         filler = (0..<valueSize - Self.stampBytes).map { _ in UInt8.random(in: .min ... .max, using: &random) }
         commandTemplate = Command.put(
             key: [UInt8](repeating: 0, count: Self.keyBytes),
@@ -37,12 +42,17 @@ struct Workload: Sendable {
         bodyTemplate = body
     }
 
+    static func keyBytes(in folder: String?) -> Int {
+        folder.map { $0.utf8.count + keyBytes / 3 * 4 } ?? keyBytes
+    }
+
+    /// The binary key.
     func key(_ key: Int) -> [UInt8] {
         sixBytes(scrambled(key)) + sixBytes(UInt64(key))
     }
 
     /// The encoded ``Command``.
-    func command(_ write: Write) -> ByteBuffer {
+    package func command(_ write: Write) -> ByteBuffer {
         var command = commandTemplate
         let start = Command.headerBytes + Command.operationHeaderBytes
         command.set48Bits(scrambled(write.key), at: start)
@@ -53,10 +63,19 @@ struct Workload: Sendable {
 
     /// The key's path in the HTTP API.
     func path(_ key: Int) -> String {
-        let bytes = self.key(key)
+        let bytes = folder == nil ? self.key(key) : Array(name(key).utf8)
         var path = ByteBuffer(string: "/kv/")
         Base64.encodeForURL(bytes.span, into: &path)
         return String(buffer: path)
+    }
+
+    /// The key itself if it is printable, and otherwise its number.
+    func name(_ key: Int) -> String {
+        guard let folder else { return "key \(key)" }
+        let bytes = self.key(key)
+        var name = ByteBuffer(string: folder)
+        Base64.encodeForURL(bytes.span, into: &name)
+        return String(buffer: name)
     }
 
     /// The body of a put in the HTTP API.

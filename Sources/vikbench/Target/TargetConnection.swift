@@ -19,7 +19,7 @@ final class TargetConnection: ChannelInboundHandler {
     enum Event {
         case response(Response)
         /// The connection is closed. No event follows.
-        case closed(reason: String)
+        case closed(cause: String)
     }
 
     let target: APITarget
@@ -61,6 +61,10 @@ final class TargetConnection: ChannelInboundHandler {
         context?.close(promise: nil)
     }
 
+    func timeOut() {
+        if let context { fail("no response", context) }
+    }
+
     // MARK: ChannelInboundHandler
 
     func handlerAdded(context: ChannelHandlerContext) {
@@ -90,16 +94,16 @@ final class TargetConnection: ChannelInboundHandler {
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
-        fail("\(error)", context)
+        fail(Self.cause(of: error), context)
     }
 
     func channelInactive(context: ChannelHandlerContext) {
         self.context = nil
-        onEvent(self, .closed(reason: failure ?? "\(target.address) closed the connection"))
+        onEvent(self, .closed(cause: failure ?? "connection closed"))
     }
 
-    private func fail(_ reason: String, _ context: ChannelHandlerContext) {
-        failure = failure ?? reason
+    private func fail(_ cause: String, _ context: ChannelHandlerContext) {
+        failure = failure ?? cause
         context.close(promise: nil)
     }
 }

@@ -1,0 +1,33 @@
+import NIOCore
+
+/// When a run ends.
+enum RunLength: Sendable, Equatable {
+    case operations(Int)
+    case time(TimeAmount)
+
+    var operations: Int? { if case .operations(let count) = self { count } else { nil } }
+    var time: TimeAmount? { if case .time(let time) = self { time } else { nil } }
+
+    var tenth: RunLength {
+        switch self {
+        case .operations(let count): .operations(count / 10)
+        case .time(let time): .time(.nanoseconds(time.nanoseconds / 10))
+        }
+    }
+
+    /// The most operations that the run can have; nil for a timed closed loop.
+    func maximumOperations(at rate: Int?) -> Int? {
+        switch self {
+        case .operations(let count): count
+        case .time(let time): rate.map { Int((Double($0) * time.inSeconds).rounded(.up)) }
+        }
+    }
+
+    /// - Parameter unit: what the operations are called.
+    func text(in unit: String) -> String {
+        switch self {
+        case .operations(let count): counted(count, unit)
+        case .time(let time): secondsText(time)
+        }
+    }
+}

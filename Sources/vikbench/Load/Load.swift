@@ -1,0 +1,47 @@
+/// The puts and gets of one run. Confined to the clients' event loop.
+package final class Load: OperationSource {
+    let total: Int?
+    private let readPercent: Int
+    private let ledger: Ledger
+    private let keys: KeyCycles
+    private var remaining: Int
+    /// In hundredths of a get. It accumulates while clients have nothing to read yet, so the share is met later.
+    private var owedGets: Int = 0
+    package private(set) var wrongValues = WrongValues()
+
+    /// - Parameters:
+    ///   - total: nil to continue until ``stop()``.
+    ///   - readPercent: below 100, so that every run starts with a put.
+    package init(total: Int?, readPercent: Int, ledger: Ledger, keys: KeyCycles) {
+        self.total = total
+        self.readPercent = readPercent
+        self.ledger = ledger
+        self.keys = keys
+        remaining = total ?? .max
+    }
+
+    package func next(client: Int) -> Operation? {
+        guard remaining > 0 else { return nil }
+        remaining -= 1
+        owedGets += readPercent
+        if owedGets >= 100, let key = keys.nextToRead(client: client), ledger.isAcknowledged(key) {
+            owedGets -= 100
+            return .get(key: key, node: nil)
+        }
+        return .put(ledger.write(to: keys.nextToWrite(client: client)))
+    }
+
+    /// Issues no further operations.
+    func stop() {
+        remaining = 0
+    }
+
+    package func completed(_ operation: Operation, _ outcome: Outcome) {
+        switch operation {
+        case .put(let write): ledger.record(outcome, of: write)
+        case .get(let key, _):
+            guard case .value(let value) = outcome, let fault = ledger.fault(in: value, of: key) else { return }
+            wrongValues.add(fault)
+        }
+    }
+}

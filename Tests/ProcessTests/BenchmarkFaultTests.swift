@@ -1,0 +1,199 @@
+import Foundation
+import Glibc
+import Testing
+import VikTestSupport
+
+extension ProcessTests {
+    /// What vikbench reports when the cluster, the output or the user does not let it finish undisturbed.
+    @Suite struct BenchmarkFaultTests {
+        private struct Figures: Decodable {
+            struct Run: Decodable {
+                let acknowledged: Int
+                let eachSecond: [Second]
+            }
+
+            struct Second: Decodable {
+                let commits: Int
+                let failedAttempts: Int
+            }
+
+            let verified: Bool
+            let interrupted: Bool
+            let notApplied: Int
+            let unknown: Int
+            let wrongGets: Int
+            let latencyUs: [String: Double]
+            let failedAttempts: [String: Int]
+            let runs: [Run]
+
+            init(json: String) throws {
+                let decoder = JSONDecoder()
+                decoder.keyDecodingStrategy = .convertFromSnakeCase
+                self = try decoder.decode(Figures.self, from: Data(json.utf8))
+            }
+        }
+
+        private static let benchmark = "exec vikbench --target $VIKDB_ENDPOINTS --warmup 0 --json - "
+
+        private func waitForKeys(_ count: Int, _ shell: CommandShell) throws {
+            try poll(for: "\(count) keys") { () throws -> Void? in
+                let found = try shell.run("vikdb delete -prefix vikbench/ -dry-run").output.dropLast()
+                return Int(found) ?? 0 >= count ? () : nil
+            }
+        }
+
+        @Test func outageShowsInTheLatencyAndInEveryFormOfTheReport() throws {
+            let node = try SingleNode()
+            let shell = CommandShell(node)
+            defer { extendLifetime((node, shell)) }
+            let run = try shell.start("run", Self.benchmark + "--rate 100 --duration 5s --report page.html")
+            try waitForKeys(1, shell)
+            node.process.kill()
+            usleep(1_000_000)
+            try node.process.start()
+            #expect(try run.wait() == .code(0), "\(run.errors)")
+
+            let figures = try Figures(json: run.output)
+            let failures = figures.notApplied + figures.unknown
+            #expect(figures.verified && failures > 0)
+            #expect(try #require(figures.latencyUs["max"]) > 900_000)
+            #expect(figures.failedAttempts.values.reduce(0, +) == failures)
+            #expect(figures.runs[0].eachSecond.map(\.failedAttempts).reduce(0, +) == failures)
+            #expect(figures.runs[0].eachSecond.map(\.commits).reduce(0, +) == figures.runs[0].acknowledged)
+            #expect(run.errors.contains(/\nverified: .*failed attempts .*connection refused: .*\n$/), "\(run.errors)")
+            let page = TextFile.read(shell.path("page.html"))
+            #expect(page.contains("connection refused: ") && page.contains("<rect class=\"trouble\""))
+            let later = try shell.run(Self.benchmark + "--rate 100 --ops 5 --compare run.out")
+            #expect(later.errors.contains(/\ncause: connection refused +[1-9][\d,]* +0\b/), "\(later.errors)")
+        }
+
+        @Test func clusterThatStaysDownEndsTheBenchmarkWithAReport() throws {
+            let node = try SingleNode()
+            let shell = CommandShell(node)
+            defer { extendLifetime((node, shell)) }
+            let run = try shell.start("run", Self.benchmark + "--rate 50 --duration 1h --timeout 1s --clients 1")
+            // The second put shows that the first was acknowledged.
+            try waitForKeys(2, shell)
+            node.process.kill()
+            #expect(try run.wait() == .code(1))
+            #expect(try !Figures(json: run.output).verified)
+            #expect(run.errors.contains("NOT VERIFIED: stopped after 0 of 1 run: nothing succeeded"), "\(run.errors)")
+        }
+
+        @Test(arguments: [SIGINT, SIGHUP])
+        func signalReportsTheFinishedRunsAndTheirWrongGets(signal: Int32) throws {
+            let node = try SingleNode()
+            let shell = CommandShell(node)
+            defer { extendLifetime((node, shell)) }
+            // Each run writes one new key, and reads the earlier ones too.
+            let run = try shell.start("run", Self.benchmark + "--rate 250 --ops 50 --reads 98 --runs 100 --clients 1")
+            try waitForKeys(1, shell)
+            try shell.run("vikdb delete -prefix vikbench/")
+            try waitForKeys(3, shell)
+            run.signal(signal)
+            #expect(try run.wait() == .code(128 + signal))
+            let figures = try Figures(json: run.output)
+            #expect(figures.interrupted && !figures.verified && figures.runs.count >= 3 && figures.wrongGets > 0)
+            #expect(run.errors.contains(/WRONG: .* is missing\)\nNOT VERIFIED: interrupted after \d+ of 100 runs/))
+        }
+
+        @Test func unreachableNodeIsReportedAsUncheckedAndNotAsWrong() throws {
+            let node = try SingleNode()
+            let shell = CommandShell(node)
+            defer { extendLifetime((node, shell)) }
+            let closed = "127.0.0.1:\(Ports.take())"
+            let alone = try shell.start("alone", "exec vikbench --target \(closed) --json report.json")
+            let run = try shell.run("vikbench --target $VIKDB_ENDPOINTS,\(closed) --ops 20")
+            #expect(run.exit == .code(1))
+            #expect(run.output.contains("node 2 (\(closed)) could not be checked: "), "\(run.output)")
+            #expect(run.output.contains("Connection refused") && !run.output.contains("WRONG"))
+
+            #expect(try alone.wait() == .code(1))
+            #expect(alone.errors.hasPrefix("vikbench: cannot use --target: ") && alone.output.isEmpty)
+            #expect(access(shell.path("report.json"), F_OK) != 0)
+        }
+
+        @Test func tokenForThePrefixSufficesAndThePrintedCommandDeletesOnlyTheBenchmarksKeys() throws {
+            let secured = try SecuredCluster()
+            let shell = CommandShell(endpoints: secured.endpoints)
+            defer { extendLifetime((secured, shell)) }
+            let root = "-token-file \(secured.rootTokenFile)"
+            try shell.run(
+                """
+                vikdb put "it's/mine" 1; vikdb token create app -allow "read:it's/,write:it's/" > app
+                vikdb token create reader -allow read: > reader; vikdb token mode enforce \(root)
+                """)
+            for node in secured.cluster.nodes {
+                try poll(for: "\(node.nodeName) enforcing tokens") { () throws -> Void? in
+                    try node.client().request("GET", "/raw/k").status == 401 ? () : nil
+                }
+            }
+            let benchmark = #"vikbench --target $VIKDB_ENDPOINTS --prefix "it's/" --keys 20 --clients 4"#
+            let anonymous = try shell.run(benchmark)
+            #expect(anonymous.exit == .code(1) && anonymous.errors.contains("set --token-file"), "\(anonymous.errors)")
+            let reader = try shell.run(benchmark + " --token-file reader")
+            #expect(reader.exit == .code(1) && reader.errors.contains("403 forbidden"), "\(reader.errors)")
+
+            let run = try shell.run("VIKDB_TOKEN_FILE=app \(benchmark) --ops 200 --reads 50")
+            #expect(run.exit == .code(0) && run.errors.contains("history"), "\(run.errors)")
+            let command = try #require(run.errors.firstMatch(of: /delete them with: (.*)/)).1
+            #expect(try shell.run("unset VIKDB_ENDPOINTS; \(command)").output == "20\n")
+            #expect(try shell.run("vikdb get \"it's/mine\" \(root)").exit == .code(0))
+        }
+
+        @Test func leaderThatDiesUnaskedLeavesAReportAndNoFiles() throws {
+            let scratch = TemporaryDirectory()
+            let shell = CommandShell()
+            defer { extendLifetime((scratch, shell)) }
+            let run = try shell.start(
+                "run", "exec vikbench --processes --rate 100 --duration 4s --warmup 0 --dir \(scratch.path)")
+            kill(try poll(for: "a leader under load") { busyLeader(in: scratch.path) }, SIGKILL)
+            #expect(try run.wait() == .code(1), "\(run.errors)")
+            #expect(run.output.contains("could not be checked: its process has exited"), "\(run.output)")
+            #expect(run.output.contains("commits/s") && !run.output.contains("bytes on the wire"))
+            #expect(try FileManager.default.contentsOfDirectory(atPath: scratch.path) == [])
+        }
+
+        /// The process of the leader whose files are in `directory`, once it has taken some puts.
+        private func busyLeader(in directory: String) -> pid_t? {
+            let processes = (try? FileManager.default.contentsOfDirectory(atPath: "/proc")) ?? []
+            return processes.compactMap { pid_t($0) }.first { process in
+                let command = TextFile.read("/proc/\(process)/cmdline")
+                guard command.contains(directory), let address = command.firstMatch(of: /-addr.127\.0\.0\.1:(\d+)/)
+                else { return false }
+                let client = HTTPClient(host: "127.0.0.1", port: Int(address.1)!, timeout: 2)
+                let metrics = (try? client.request("GET", "/metrics").text) ?? ""
+                return metrics.contains("\nvikdb_is_leader 1") && metrics.contains(/synced_entries_total \d\d/)
+            }
+        }
+
+        @Test func missedRateIsAWarningAndTheEnvironmentSelectsNoCluster() throws {
+            let shell = CommandShell(endpoints: ["127.0.0.1:\(Ports.take())"])
+            let run = try shell.run(
+                "vikbench --nodes 1 --dir . --clients 1 --rate 1000000 --ops 50 --reads 20 --value-size 1KiB")
+            #expect(run.exit == .code(0), "\(run.errors)")
+            #expect(run.output.contains(/warning: the run reached only [\d,]+ of 1,000,000 operations/))
+            #expect(run.output.contains("values of 1,024 B") && run.output.contains("all 10 gets were correct"))
+        }
+
+        @Test func warmUpKeepsToTheRate() throws {
+            let start = monotonicNanoseconds()
+            let run = try CommandShell().run("vikbench --nodes 1 --dir . --rate 20 --warmup 31 --ops 1")
+            #expect(run.exit == .code(0) && secondsSince(start) >= 1.5)
+        }
+
+        @Test(arguments: [
+            "--nodes 1 --ops 5 --dir . > /dev/full", "--nodes 1 --ops 5 --dir . --json /dev/full", "--version >&-",
+            "storage fillseq --num 5 --dir . > /dev/full",
+        ])
+        func outputThatCannotBeWrittenIsAnError(arguments: String) throws {
+            let run = try CommandShell().run("vikbench " + arguments)
+            #expect(run.exit == .code(1) && run.errors.hasPrefix("vikbench: cannot write "), "\(run.errors)")
+        }
+
+        @Test func versionIsThatOfTheNode() throws {
+            let node = try Finished(Program.vikdb, ["-version"]).output
+            #expect(try Finished(Program.vikbench, ["--version"]).output == node.replacing("vikdb", with: "vikbench"))
+        }
+    }
+}

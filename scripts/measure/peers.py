@@ -265,7 +265,7 @@ def print_programs(options):
                  for peer in peers if has(peer) and peer != FLOOR]
     print(f"- {', '.join(versions)}")
     for program, package in (PACKAGES[peer] for peer in peers if not has(peer)):
-        print(f"- **`{program}` is missing or incomplete** (Debian: {package}), so the measurements that need it are skipped")
+        print(f"- **`{program}` is missing or incomplete** (Debian: {package}), so its measurements are skipped")
 
 
 def parse():

@@ -51,26 +51,15 @@ enum SetupFiles {
     }
 
     /// Creates or replaces a file atomically and durably. Its mode does not depend on the umask.
+    ///
+    /// - Parameter path: includes a directory.
     static func write(_ bytes: [UInt8], to path: String, mode: mode_t = 0o600, group: gid_t? = nil)
         throws(CommandFailure)
     {
-        let temporary = path + ".tmp"
-        unlink(temporary)
-        let file = open(temporary, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
-        guard file >= 0 else { throw CommandFailure("\(path): \(errorText(errno))") }
-        defer { close(file) }
-        // A short write sets no error code.
-        errno = ENOSPC
-        let isWritten = Glibc.write(file, bytes, bytes.count) == bytes.count
-        guard isWritten, fchown(file, .max, group ?? .max) == 0, fchmod(file, mode) == 0, fsync(file) == 0 else {
-            let reason = errorText(errno)
-            unlink(temporary)
-            throw CommandFailure("\(path): \(reason)")
-        }
-        do throws(StorageError) {
-            try PosixFileSystem().replaceFile(at: path, by: temporary)
+        do {
+            try NewFile.write(bytes, to: path, mode: mode, access: .exact(group: group))
+            try PosixFileSystem().syncDirectory(String(path[...path.lastIndex(of: "/")!]))
         } catch {
-            unlink(temporary)
             throw CommandFailure("\(error)")
         }
     }

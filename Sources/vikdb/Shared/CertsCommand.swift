@@ -52,33 +52,19 @@ struct CertsCommand: Subcommand {
     @Argument(help: ArgumentHelp("Names of one machine or client.", valueName: "name,…"))
     var names: [String] = []
 
-    /// A generous limit on subject alternative names.
-    private static let maxNames = 64
-
     func validate() throws {
         guard !names.isEmpty || renewsAuthority else {
             throw ValidationError("expected the names of a machine or client, such as localhost,127.0.0.1")
         }
         for argument in names {
             let names = Self.split(argument)
-            guard names.count <= Self.maxNames, names.allSatisfy(Self.isHost) else {
+            guard names.count <= HostList.maxCount, names.allSatisfy(HostList.isHost) else {
                 throw ValidationError("\"\(argument)\" is not a list of host names and addresses without ports")
             }
             guard names[0] != "ca" else {
                 throw ValidationError("\"ca\" is reserved for the CA's files: put another name first")
             }
         }
-    }
-
-    private static func isHost(_ name: String) -> Bool {
-        guard (try? HostPort(host: name, port: 1)) != nil else { return false }
-        let labels = name.split(separator: ".")
-        // A malformed IP address would otherwise be accepted as a host name that matches nothing.
-        if !name.contains(":"), labels.last?.allSatisfy(\.isNumber) == true {
-            var address = in_addr()
-            return inet_pton(AF_INET, name, &address) == 1
-        }
-        return name.contains(":") || labels.allSatisfy { $0.utf8.count <= 63 }
     }
 
     private static func split(_ argument: String) -> [String] {
@@ -160,7 +146,7 @@ struct CertsCommand: Subcommand {
         }
         var names = given
         for name in former.hosts where !names.contains(where: { Self.canonical($0) == Self.canonical(name) }) {
-            if Self.isHost(String(name.trimmingPrefix("*."))) {
+            if HostList.isHost(String(name.trimmingPrefix("*."))) {
                 names.append(name)
             } else {
                 StandardError.warn("certs", "\(path) loses the name \"\(name)\", which is not a valid host")
@@ -183,7 +169,7 @@ struct CertsCommand: Subcommand {
             throw NewFile.Failure(
                 path: certificatePath, reason: "it was signed by another CA, which must renew it")
         }
-        try NewFile.write(authority.files.certificate, to: certificatePath, mode: 0o644, keepsAccess: true)
+        try NewFile.write(authority.files.certificate, to: certificatePath, mode: 0o644, access: .inherited)
         let end = authority.validity.upperBound
         let formerEnd = former.validity.upperBound
         print(
@@ -236,7 +222,7 @@ struct CertsCommand: Subcommand {
             throw NewFile.Failure(path: path, reason: "it already exists; -renew replaces it")
         }
         // Write the key first: a certificate is useless without it.
-        try NewFile.write(files.key, to: key, mode: 0o600, keepsAccess: true)
-        try NewFile.write(files.certificate, to: certificate, mode: 0o644, keepsAccess: true)
+        try NewFile.write(files.key, to: key, mode: 0o600, access: .inherited)
+        try NewFile.write(files.certificate, to: certificate, mode: 0o644, access: .inherited)
     }
 }

@@ -1,4 +1,5 @@
 import Glibc
+import Logging
 import VikDB
 
 /// Why a command failed, in one sentence.
@@ -30,7 +31,7 @@ struct CommandFailure: Error {
     static func report(_ failure: CommandFailure?, as name: String) -> Int32 {
         StandardError.writeProgress("")
         if let sentence = failure?.sentence, !sentence.isEmpty {
-            StandardError.write(line: "vikdb \(name): \(LogText.escaped(sentence))")
+            StandardError.write(line: "vikdb \(name): \(LogText.escaped(sentence))", level: .error)
         }
         return failure?.status ?? 0
     }

@@ -5,7 +5,7 @@ import VikWire
 /// The names and addresses of one machine, separated by commas.
 enum HostList {
     /// A generous limit on subject alternative names.
-    private static let maxCount: Int = 64
+    static let maxCount: Int = 64
 
     /// - Throws: `ValidationError` unless each entry is a host name, or an address that others can connect to.
     static func parse(_ text: String) throws -> [String] {

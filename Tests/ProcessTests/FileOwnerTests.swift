@@ -49,6 +49,16 @@ extension ProcessTests {
             try expectServiceToRead()
         }
 
+        @Test func auditLogThatRootReopensBelongsToTheService() throws {
+            try withNode(
+                "echo $$ > node.pid; exec vikdb", Self.directories,
+                """
+                vikdb put a b -timeout 60 && rm service/audit.log && kill -HUP $(cat node.pid) || exit
+                until [ -e service/audit.log ]; do sleep 0.1; done
+                """)
+            try expectServiceToRead()
+        }
+
         @Test func archiveAndRestoredStoreBelongToTheService() throws {
             try withNode(
                 "exec vikdb", "-data-dir original",

@@ -44,6 +44,7 @@ package final class AuditLog: Sendable {
     }
 
     private static func open(_ path: String) throws(Failure) -> Int32 {
+        DirectoryOwner.reserve(path)
         // Without O_NONBLOCK, opening a pipe with no reader would block.
         let flags = O_WRONLY | O_APPEND | O_CREAT | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY | O_CLOEXEC
         let descriptor = Glibc.open(path, flags, 0o600)

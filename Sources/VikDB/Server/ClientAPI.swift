@@ -44,7 +44,6 @@ package struct ClientAPI: Sendable {
 
     private static func openAuditLog(_ settings: NodeSettings, _ logger: Logger) throws(StartError) -> AuditLog? {
         guard let path = settings.auditLog else { return nil }
-        DirectoryOwner.reserve(path)
         do throws(AuditLog.Failure) {
             return try AuditLog(path: path, includesWrites: settings.auditsWrites, logger: logger)
         } catch {

@@ -24,6 +24,15 @@ extension ProcessTests {
             #expect(run.errors.contains("a NEW CA was created") == warns, "\(run.errors)")
         }
 
+        @Test func renewalBesideOneAuthorityWarnsThatItUsesAnother() throws {
+            let shell = CommandShell()
+            try shell.run("vikdb certs a && cd certs && vikdb certs a")
+            let run = try shell.run("cd certs && vikdb certs -renew a")
+            #expect(run.exit == .code(0) && run.errors.contains("use that with -dir ."), "\(run.errors)")
+            let advised = try shell.run("cd certs && vikdb certs -renew a -dir .")
+            #expect(advised.exit == .code(0) && advised.errors.isEmpty, "\(advised.errors)")
+        }
+
         @Test func renewalKeepsEachEarlierNameOnceUntilTheCertificateIsDeleted() throws {
             let shell = CommandShell()
             func names(after script: String) throws -> String {

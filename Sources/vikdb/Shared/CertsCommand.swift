@@ -27,10 +27,13 @@ struct CertsCommand: Subcommand {
             valid. Copy the new ca.pem to nodes and clients before the old one expires.
             """)
 
+    private static let defaultDirectory: String = "./certs"
+
     @Option(
-        name: .both("dir"), help: .value("directory", "Directory for the CA and the certificates.", default: "./certs"),
+        name: .both("dir"),
+        help: .value("directory", "Directory for the CA and the certificates.", default: defaultDirectory),
         completion: .directory, transform: FlagValues.directory)
-    var dir = "./certs"
+    var dir: String = Self.defaultDirectory
 
     @Option(
         name: .both("days"),
@@ -73,6 +76,7 @@ struct CertsCommand: Subcommand {
 
     func execute() -> Int32 {
         do throws(NewFile.Failure) {
+            warnOfSecondAuthority()
             let authority = renewsAuthority ? try renewedAuthority() : try authority()
             for argument in names {
                 let names = renews ? namesForRenewal(Self.split(argument)) : Self.split(argument)
@@ -127,6 +131,15 @@ struct CertsCommand: Subcommand {
                     + (isBesideAuthority ? "-dir ." : "-dir and the directory of its ca.key"))
         }
         return authority
+    }
+
+    /// An earlier slip inside the CA's directory may have left another CA in the default directory below it.
+    private func warnOfSecondAuthority() {
+        guard dir == Self.defaultDirectory, Self.isInAuthorityDirectory, access(certificatePath, F_OK) == 0 else {
+            return
+        }
+        StandardError.warn(
+            "certs", "WARNING: this uses the CA in \(dir), but the current directory has one too; use that with -dir .")
     }
 
     private static var isInAuthorityDirectory: Bool { access("ca.pem", F_OK) == 0 && access("ca.key", F_OK) == 0 }

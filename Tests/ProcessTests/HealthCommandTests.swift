@@ -36,6 +36,17 @@ extension ProcessTests {
             #expect(try Finished.wait(for: warning, from: ["health", "-links"], at: first).exit == .code(4))
         }
 
+        @Test func statusStopsWaitingForAFrozenEndpointAndNamesIt() throws {
+            let cluster = ClusterProcess()
+            defer { extendLifetime(cluster) }
+            try cluster.start()
+            try Finished.wait(for: "", from: ["health", "-links"], at: cluster.nodes)
+            cluster.nodes[2].signal(SIGSTOP)
+            defer { cluster.nodes[2].signal(SIGCONT) }
+            let warning = "vikdb status: node3 does not report its status: it hangs, or a link has just broken.\n"
+            #expect(try Finished.wait(for: warning, from: ["status"], at: cluster.nodes).exit == .code(0))
+        }
+
         @Test func wrongSecretIsNamedBeforeTheFirstElection() throws {
             let cluster = ClusterProcess()
             defer { extendLifetime(cluster) }
@@ -100,8 +111,10 @@ extension ProcessTests {
             }
             let plain = try Finished(["health"], at: [node])
             #expect(plain.exit == .code(4))
-            #expect(
-                plain.output.contains("not ready: this port speaks HTTPS: use -endpoints \(url)"), "\(plain.output)")
+            let advice = "this port speaks HTTPS: use https:// in -endpoints"
+            #expect(plain.output.contains("not ready: \(advice)"), "\(plain.output)")
+            let links = try Finished(["health", "-links"], at: [node])
+            #expect(links.errors.contains("cannot check the links: \(advice)"), "\(links.errors)")
         }
     }
 }

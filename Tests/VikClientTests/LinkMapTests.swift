@@ -214,6 +214,13 @@ import VikClient
         #expect(map.problems == ["n3: the node hangs"] && map.notes == [] && !map.isComplete)
     }
 
+    @Test func nodeThatOnlyOldNodesMissMayBeDown() throws {
+        var cluster = Cluster()
+        cluster.old = [1, 2]
+        let map = try cluster.map(from: 1, 2)
+        #expect(map.problems == ["n3 does not report its status: it is down, or cannot be reached."])
+    }
+
     @Test func foundersGoByTheirAddressesBeforeTheFirstElection() throws {
         var cluster = Cluster()
         cluster.hasMembers = false

@@ -22,7 +22,11 @@ struct HealthCommand: RemoteCommand {
 
     @OptionGroup var cluster: ClusterFlags
 
-    private static let pollInterval: Duration = .milliseconds(200)
+    private static let readinessInterval: Duration = .milliseconds(200)
+    /// Longer, because a node logs each request that uses its root token.
+    private static let linkInterval: Duration = .seconds(1)
+    /// A progress line that wraps cannot be replaced.
+    private static let progressWidth: Int = 79
 
     /// The response to `/readyz`.
     private struct Readiness {
@@ -43,8 +47,10 @@ struct HealthCommand: RemoteCommand {
         var areAllReady = true
         var surveyable: [APITarget] = []
         for (target, node) in try cluster.clientOfEach() {
-            let readiness = try await Self.poll(until: deadline, { await Self.readiness(of: node, at: target) }) {
-                $0.failure == nil
+            let readiness = try await Self.poll(every: Self.readinessInterval, until: deadline) {
+                await Self.readiness(of: node)
+            } obstacle: {
+                $0.failure
             }
             let verdict = readiness.failure.map { "\(Terminal.red("not ready")): \(LogText.escaped($0))" } ?? "ready"
             try StandardOutput.write(line: "\(target) \(verdict)")
@@ -57,14 +63,17 @@ struct HealthCommand: RemoteCommand {
         if requiresLinks {
             try await requireLinks(db, until: deadline)
         } else if !surveyable.isEmpty {
-            for problem in await LinkSurvey.take(db, at: surveyable).problems { StandardError.warn("health", problem) }
+            let survey = await LinkSurvey.take(db, at: surveyable, isBrief: true)
+            for problem in survey.problems { StandardError.warn("health", problem) }
         }
         if !areAllReady { throw CommandFailure("", status: ClusterStatus.unavailable) }
     }
 
     private func requireLinks(_ db: VikClient, until deadline: ContinuousClock.Instant) async throws {
-        let survey = try await Self.poll(until: deadline, { await LinkSurvey.take(db) }) {
-            $0.problems.isEmpty || $0.failure?.isDenial == true
+        let survey = try await Self.poll(every: Self.linkInterval, until: deadline) {
+            await LinkSurvey.take(db)
+        } obstacle: {
+            $0.failure?.isDenial == true ? nil : $0.problems.first
         }
         for sentence in survey.notes + survey.problems { StandardError.warn("health", sentence) }
         guard !survey.problems.isEmpty else { return }
@@ -72,18 +81,26 @@ struct HealthCommand: RemoteCommand {
             "", status: survey.failure?.isDenial == true ? ClusterStatus.rejected : ClusterStatus.unavailable)
     }
 
-    /// Repeats `check` until its result is final or the deadline has passed, and returns the last result.
+    /// Repeats `check` until nothing is worth waiting for or the deadline has passed, and returns the last result.
+    /// Meanwhile a terminal shows the obstacle.
     private static func poll<Outcome>(
-        until deadline: ContinuousClock.Instant, _ check: () async -> Outcome, isFinal: (Outcome) -> Bool
+        every interval: Duration, until deadline: ContinuousClock.Instant, _ check: () async -> Outcome,
+        obstacle: (Outcome) -> String?
     ) async throws -> Outcome {
-        while true {
-            let outcome = await check()
-            if isFinal(outcome) || .now >= deadline { return outcome }
-            try await Task.sleep(for: pollInterval)
+        var outcome = await check()
+        guard obstacle(outcome) != nil, .now < deadline else { return outcome }
+        while let reason = obstacle(outcome), .now < deadline {
+            StandardError.writeProgress(String("waiting: \(LogText.escaped(reason))".prefix(progressWidth)))
+            try await Task.sleep(for: interval)
+            outcome = await check()
         }
+        StandardError.writeProgress("")
+        // Standard output may write to the same line next.
+        StandardError.drain()
+        return outcome
     }
 
-    private static func readiness(of node: VikClient, at target: APITarget) async -> Readiness {
+    private static func readiness(of node: VikClient) async -> Readiness {
         let response: APIResponse
         do {
             response = try await node.response(to: APIRequest(.get, "/readyz"))
@@ -95,12 +112,7 @@ struct HealthCommand: RemoteCommand {
         let mark = "failed "
         let failed = text.split(separator: "\n").filter { $0.hasPrefix(mark) }.map { $0.dropFirst(mark.count) }
         guard failed.isEmpty else { return Readiness(failure: failed.joined(separator: "; "), isFromNode: true) }
-        guard text.hasPrefix("this port speaks HTTPS") else {
-            return Readiness(failure: VikError(response, toWrite: false).message, isFromNode: false)
-        }
-        let advice =
-            "this port speaks HTTPS: use -endpoints https://\(target.address), and -tls-ca-file for a private CA"
-        return Readiness(failure: advice, isFromNode: false)
+        return Readiness(failure: VikError(response, toWrite: false).messageWithFlags, isFromNode: false)
     }
 
     private static func health(of node: VikClient) async -> Health? {

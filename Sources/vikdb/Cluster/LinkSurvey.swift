@@ -19,18 +19,28 @@ struct LinkSurvey: Sendable {
 
     private typealias Response = (endpoint: APITarget, result: Result<NodeReport, VikError>)
 
+    /// In a brief survey, how long other endpoints get once one has reported. Their reports can also be relayed.
+    private static let endpointMargin: Duration = .milliseconds(250)
+    /// In a brief survey, how much longer a relayed report may take than the direct ones took.
+    private static let relayMargin: Duration = .seconds(1)
+
     /// Requests the status of every endpoint, and through them that of the other members. Each request is sent once,
     /// so this takes a few seconds at most.
     ///
-    /// - Parameter endpoints: some of the client's; nil for all.
-    static func take(_ db: VikClient, at endpoints: [APITarget]? = nil) async -> LinkSurvey {
-        let responses = await fetch((endpoints ?? db.endpoints).map { ($0, "/cluster/status") }, db)
+    /// - Parameters:
+    ///   - endpoints: some of the client's; nil for all.
+    ///   - isBrief: for a command that only adds warnings, which a dead or frozen node must not hold up for long.
+    static func take(_ db: VikClient, at endpoints: [APITarget]? = nil, isBrief: Bool = false) async -> LinkSurvey {
+        let start = ContinuousClock.now
+        let requests = (endpoints ?? db.endpoints).map { ($0, "/cluster/status") }
+        let responses = await fetch(requests, db, afterFirstReport: isBrief ? endpointMargin : nil)
         let direct = responses.compactMap { response in (try? response.result.get()).map { (response.endpoint, $0) } }
         guard !direct.isEmpty else { return LinkSurvey(failed: responses) }
         let relays = LinkMap(direct.map(\.1)).relays.compactMap { target, relay -> (APITarget, String)? in
             direct.first { $0.1.nodeId == relay }.map { ($0.0, ClusterAnswer.Member.path(of: target) + "/status") }
         }
-        let relayed = await fetch(relays, db).compactMap { try? $0.result.get() }
+        let limit: Duration? = isBrief ? start.duration(to: .now) + relayMargin : nil
+        let relayed = await fetch(relays, db, within: limit).compactMap { try? $0.result.get() }
         return LinkSurvey(LinkMap(direct.map(\.1) + relayed))
     }
 
@@ -48,7 +58,7 @@ struct LinkSurvey: Sendable {
             if case .failure(let error) = response.result { error } else { nil }
         }
         let denial = errors.first(where: \.isDenial)
-        problems = (denial.map { [$0] } ?? errors).map { "cannot check the links: \($0.message)" }
+        problems = (denial.map { [$0] } ?? errors).map { "cannot check the links: \($0.messageWithFlags)" }
         notes = []
         warnings = []
         isComplete = false
@@ -56,16 +66,38 @@ struct LinkSurvey: Sendable {
         failure = denial ?? errors.first
     }
 
-    /// Sends the requests concurrently, and returns the responses in the same order.
-    private static func fetch(_ requests: [(APITarget, String)], _ db: VikClient) async -> [Response] {
-        await withTaskGroup(of: (Int, Response).self) { group in
+    /// Sends the requests concurrently, and returns the responses that arrive in time, in the same order.
+    ///
+    /// - Parameters:
+    ///   - limit: how long to wait for all of them.
+    ///   - margin: how long to wait for the rest after the first report, in addition to the time that it took.
+    private static func fetch(
+        _ requests: [(APITarget, String)], _ db: VikClient, within limit: Duration? = nil,
+        afterFirstReport margin: Duration? = nil
+    ) async -> [Response] {
+        let start = ContinuousClock.now
+        return await withTaskGroup(of: (Int, Response)?.self) { group in
             for (position, (endpoint, path)) in requests.enumerated() {
                 group.addTask { (position, (endpoint, await fetch(path, from: endpoint, db))) }
             }
+            if let limit { group.addTask { await timeout(after: limit) } }
             var responses: [(Int, Response)] = []
-            for await response in group { responses.append(response) }
+            while responses.count < requests.count, case (let position, let response)?? = await group.next() {
+                responses.append((position, response))
+                guard let margin, case .success = response.result else { continue }
+                // Only the first of these timers matters.
+                let wait = start.duration(to: .now) + margin
+                group.addTask { await timeout(after: wait) }
+            }
+            group.cancelAll()
             return responses.sorted { $0.0 < $1.0 }.map(\.1)
         }
+    }
+
+    /// Stands for the responses that have not arrived after `duration`.
+    private static func timeout(after duration: Duration) async -> (Int, Response)? {
+        try? await Task.sleep(for: duration)
+        return nil
     }
 
     private static func fetch(

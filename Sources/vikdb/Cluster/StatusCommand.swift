@@ -48,7 +48,7 @@ struct StatusCommand: RemoteCommand {
         if let history = status.history { try StandardOutput.write(line: history.text) }
         try await printArchive(db)
         if let trouble = status.trouble { StandardError.write(line: "vikdb status: \(LogText.escaped(trouble))") }
-        let survey = await LinkSurvey.take(db)
+        let survey = await LinkSurvey.take(db, isBrief: true)
         for sentence in survey.warnings + survey.problems { StandardError.warn("status", sentence) }
         guard members.contains(where: \.leads) else {
             let isLocal = survey.mayHaveLeader && !members.isEmpty

@@ -81,9 +81,55 @@ extension ProcessTests {
 
             setup.kill("node2")
             try setup.start("node5")
-            try setup.finish()
+            #expect(try setup.finish().output.contains("Removed node2.\n"))
             #expect(try setup.administer("members") == "node1\nnode3\nnode5\n")
             #expect(try setup.administer("get key -endpoints https://127.0.0.2:\(setup.apiPort)").hasPrefix("value"))
+        }
+
+        @Test func runningNodeIsNotRemovedWhileALinkIsDown() throws {
+            let setup = try LoopbackSetup()
+            try setup.start("node1", "node2", "node3")
+            try setup.finish()
+            try setup.succeed("vikdb setup add prod 127.0.0.4 -replace node2")
+            setup.kill("node3")
+            try setup.start("node4")
+            let waiting = try setup.shell.start("finish", "exec vikdb setup finish prod -timeout 100s")
+            defer { waiting.kill() }
+            try poll(for: "the postponed removal") { waiting.errors.contains("node2 stays a member") ? () : nil }
+            #expect(try setup.administer("members") == "node1\nnode2\nnode3\nnode4\n")
+
+            try setup.start("node3")
+            #expect(try waiting.wait() == .code(0), "\(waiting.errors)")
+            #expect(try setup.administer("members") == "node1\nnode3\nnode4\n")
+        }
+
+        @Test func finishRejectsAClusterThatALostDiskHasFounded() throws {
+            let setup = try LoopbackSetup(hosts: "127.0.0.1")
+            try setup.start("node1")
+            try setup.finish()
+            try setup.succeed("vikdb setup add prod 127.0.0.2")
+            try setup.start("node2")
+            try setup.finish()
+            setup.kill("node1")
+            setup.kill("node2")
+            try setup.succeed("mv node1 lost")
+            try setup.start("node1")
+            let before = try setup.fingerprint(of: "prod")
+            let run = try setup.shell.run("vikdb setup finish prod -timeout 100s")
+            #expect(run.exit == .code(1))
+            #expect(run.errors.contains("founded without node2"), "\(run.errors)")
+            #expect(try setup.fingerprint(of: "prod") == before)
+        }
+
+        @Test func memberAddedByHandIsNotTakenForAPlannedNode() throws {
+            let setup = try LoopbackSetup(hosts: "127.0.0.1")
+            try setup.start("node1")
+            try setup.finish()
+            try setup.administer("add node2 127.0.0.9:\(setup.replicationPort)")
+            try setup.succeed("vikdb setup add prod 127.0.0.2 -replace node1")
+            let run = try setup.shell.run("vikdb setup finish prod -timeout 100s")
+            #expect(run.exit == .code(1))
+            #expect(run.errors.contains("another node2, at 127.0.0.9"), "\(run.errors)")
         }
     }
 }

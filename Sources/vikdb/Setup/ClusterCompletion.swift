@@ -48,16 +48,43 @@ struct ClusterCompletion {
         guard let leader = await leaderStatus(probes), let members = leader.members else {
             return await obstaclesToElection(probes)
         }
+        let db = access.client(for: probes.withLeader)
+        try checkPlannedNames(members)
+        try await checkIsSameCluster(members, db)
         try update { $0.observe(members) }
-        if let change = inventory.nextChange(members, waiting: probes.waiting) {
-            try await make(change, access.client(for: probes.withLeader))
+        let links = await LinkSurvey.take(db)
+        // While a link is down, the cluster may depend on every node that runs.
+        let needed: Set<String> = links.isComplete ? [] : Set(probes.statuses.keys)
+        if let change = inventory.nextChange(members, waiting: probes.waiting, keeping: needed) {
+            try await make(change, db)
             return ["the members are changing"]
         }
         var obstacles = inventory.wanted.compactMap { probes.failures[$0.name] ?? obstacle(for: $0, members, probes) }
-        let links = await LinkSurvey.take(access.client(for: probes.withLeader))
         obstacles += links.problems
+        if !links.problems.isEmpty, case .remove(let name)? = inventory.nextChange(members, waiting: [], keeping: []) {
+            obstacles.append("\(name) stays a member until all links are up; if it is the cause, stop it")
+        }
         if obstacles.isEmpty, !links.isComplete { obstacles.append("not every member has reported its links yet") }
         return obstacles
+    }
+
+    /// A member that was added by hand must not be taken for a planned node, nor be given that node's address.
+    private func checkPlannedNames(_ members: [ClusterAnswer.Member]) throws(CommandFailure) {
+        guard let namesake = inventory.namesakeOfPlannedNode(in: members) else { return }
+        throw CommandFailure(
+            "the cluster has another \(namesake.nodeId), at \(namesake.address). Rename the new node in "
+                + "\(directory.path(SetupDirectory.inventoryFile)), run vikdb setup renew, and install its new bundle")
+    }
+
+    /// Missing members count as removed only in the cluster that was set up, and that one has access tokens.
+    private func checkIsSameCluster(_ members: [ClusterAnswer.Member], _ db: VikClient) async throws {
+        let missing = inventory.current.filter { $0.state == .member && $0.entry(in: members) == nil }
+        guard inventory.isSecured, !missing.isEmpty, try await db.tokens().isEmpty else { return }
+        let strangers = members.map { $0.nodeId.isEmpty ? $0.address : $0.nodeId }.joined(separator: ", ")
+        let others = missing.map(\.name).joined(separator: ", ")
+        throw CommandFailure(
+            "a second, empty cluster has been founded without \(others), and is open to any client. Stop \(strangers) "
+                + "now. Mount the missing disk, or else move the new data away, and start again once the others run")
     }
 
     private func leaderStatus(_ probes: NodeProbes) async -> ClusterAnswer? {
@@ -106,8 +133,10 @@ struct ClusterCompletion {
         case .remove(let name):
             try await db.removeMember(name)
             try update { $0.completeReplacement(of: name) }
-            try StandardOutput.write(
-                line: "Removed \(name). If it still runs, stop it there with: sudo systemctl disable --now vikdb")
+            // At the same address, that command would stop its successor.
+            let isSucceededInPlace = inventory.wanted.contains { inventory[name]?.collides(with: $0) == true }
+            let advice = " If it still runs, stop it there with: sudo systemctl disable --now vikdb"
+            try StandardOutput.write(line: "Removed \(name)." + (isSucceededInPlace ? "" : advice))
         }
     }
 
@@ -124,6 +153,9 @@ struct ClusterCompletion {
         // A cluster without any token has been founded again from the same bundles.
         let hasTokens = try await !db.tokens().isEmpty
         if inventory.isSecured, hasTokens { return try await checkAccess(db) }
+        if inventory.isSecured {
+            warnings = ["the cluster had no access tokens. Unless you deleted them, it was founded again and is empty"]
+        }
         try update { $0.isSecured = false }
         try await createAdminToken(db)
         try await db.setTokenMode(.enforce)

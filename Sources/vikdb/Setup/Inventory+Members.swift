@@ -22,6 +22,14 @@ extension Inventory {
         }
     }
 
+    /// A member that has the name of a planned node, but another address.
+    func namesakeOfPlannedNode(in members: [ClusterAnswer.Member]) -> ClusterAnswer.Member? {
+        members.first { member in
+            guard let node = self[member.nodeId], node.state == .planned else { return false }
+            return !HostPort.areSame(member.address, node.replicationAddress)
+        }
+    }
+
     /// Records that a node which another replaces is not a member, so that it is never added or removed again.
     mutating func completeReplacement(of name: String) {
         for position in nodes.indices {
@@ -32,9 +40,12 @@ extension Inventory {
 
     /// The next change to make; nil if there is none, or if all must wait.
     ///
-    /// - Parameter waiting: the nodes that run and have never been members. Nothing is changed for a node that has not
-    ///   started, and a node that has been a member was removed on purpose.
-    func nextChange(_ members: [ClusterAnswer.Member], waiting: Set<String>) -> Change? {
+    /// - Parameters:
+    ///   - members: as the leader reports them.
+    ///   - waiting: the nodes that run and have never been members. Nothing is changed for a node that has not started,
+    ///     and a node that has been a member was removed on purpose.
+    ///   - needed: the nodes that must not be removed yet.
+    func nextChange(_ members: [ClusterAnswer.Member], waiting: Set<String>, keeping needed: Set<String>) -> Change? {
         for node in wanted {
             let predecessors = node.replaces.compactMap { self[$0] }.filter { $0.state == .member }
             if node.state == .planned, waiting.contains(node.name) {
@@ -42,7 +53,8 @@ extension Inventory {
                 if let former = predecessors.first(where: node.collides) { return .remove(former.name) }
                 return .add(node)
             }
-            if node.entry(in: members)?.role == "voter", let former = predecessors.first { return .remove(former.name) }
+            guard node.entry(in: members)?.role == "voter" else { continue }
+            if let former = predecessors.first(where: { !needed.contains($0.name) }) { return .remove(former.name) }
         }
         return nil
     }

@@ -11,7 +11,7 @@ final class SetupDirectory {
     private let absolutePath: String
     private let lock: Int32
 
-    private static let inventoryFile: String = "inventory.json"
+    static let inventoryFile: String = "inventory.json"
     private static let authorityKeyFile: String = "ca.key"
     static let adminTokenFile: String = "admin.token"
     static let environmentFile: String = "admin.env"

@@ -75,6 +75,19 @@ extension ProcessTests {
             #expect(run.errors.contains("use an odd number"))
         }
 
+        @Test func rulesWithHostNamesSayToUseAddresses() throws {
+            #expect(try CommandShell().run("vikdb setup create prod db1").output.contains("Replace the names"))
+            #expect(try !CommandShell().run("vikdb setup create prod 192.0.2.1").output.contains("Replace the names"))
+        }
+
+        @Test func renewalStartsNoNode() throws {
+            let setup = try LoopbackSetup()
+            try setup.succeed("vikdb setup install prod/node1.bundle -into node; vikdb setup renew prod")
+            let output = try setup.succeed("vikdb setup install prod/node1.bundle -into node").output
+            #expect(output.hasPrefix("Renewed"))
+            #expect(!output.contains("Start it"), "\(output)")
+        }
+
         @Test func damagedBundlesAreRejected() throws {
             let setup = try LoopbackSetup()
             let damages = [

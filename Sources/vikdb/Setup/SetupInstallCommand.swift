@@ -44,8 +44,9 @@ struct SetupInstallCommand: Subcommand {
             let installation = try NodeInstallation(bundle, into: layout, for: account, isBehindNAT: isBehindNAT)
             try installation.perform()
             report(installation.kind, of: bundle, in: layout)
-            // A node without a store has never run, so an earlier installation may have been interrupted.
-            guard installation.kind == .new || !installation.hasStore else { return }
+            // A renewal starts nothing, because the node may have been stopped on purpose, with its disk unmounted.
+            let mayBeInterrupted = installation.kind == .unchanged && !installation.hasStore
+            guard installation.kind == .new || mayBeInterrupted else { return }
             try start(layout)
             if !bundle.isSecured { print(SetupInstructions.openClusterNotice) }
         }

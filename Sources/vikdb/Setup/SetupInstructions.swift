@@ -30,6 +30,9 @@ struct SetupInstructions {
         for source in sources where !source.hosts.isEmpty {
             lines.append("    \(source.family) saddr \(Self.set(source.hosts)) tcp dport \(replicationPorts) accept")
         }
+        if !hosts.allSatisfy({ HostList.isAddress($0) }) {
+            lines += ["", "Replace the names with addresses: at boot nftables cannot look them up, and loads no rule."]
+        }
         return lines.joined(separator: "\n")
     }
 

@@ -150,7 +150,8 @@ checksums=$(inside sha256sum "$settings" "$secret")
 apt install /tmp/newer.deb
 expect "$checksums" sha256sum "$settings" "$secret"
 
-step "remove, and purge with the data"
+step "remove, and purge with the data and the archiver's token"
+echo "VIKDB_TOKEN=archiver.secret" >"$root/etc/vikdb/backup.env"
 apt remove vikdb
 inside debconf-set-selections <<<"vikdb vikdb/remove-data boolean true"
 apt purge vikdb

@@ -20,6 +20,19 @@ extension ProcessTests {
             #expect(anonymous.exit == .code(5), "\(anonymous.errors)")
         }
 
+        @Test func finishCanPresentAClientCertificate() throws {
+            let setup = try LoopbackSetup(hosts: "127.0.0.1")
+            try setup.succeed(
+                """
+                vikdb setup install prod/node1.bundle -into node1
+                echo "tls-client-ca-file = $PWD/prod/ca.pem" >> node1/vikdb.conf
+                """)
+            try setup.start("node1")
+            let flags = "-tls-cert-file node1/node.pem -tls-key-file node1/node.key"
+            try setup.succeed("vikdb setup finish prod -timeout 100s \(flags)")
+            #expect(try setup.administer("token mode \(flags)") == "enforce\n")
+        }
+
         @Test func interruptedFinishKeepsItsAdminToken() throws {
             let setup = try LoopbackSetup(hosts: "127.0.0.1")
             try setup.start("node1")

@@ -12,7 +12,7 @@ struct ClusterCompletion {
 
     private static let adminName: String = "admin"
 
-    init(_ directory: SetupDirectory) throws(CommandFailure) {
+    init(_ directory: SetupDirectory, client: ClientCertificateFlags) throws(CommandFailure) {
         self.directory = directory
         inventory = try directory.inventory()
         let root = try directory.rootToken()
@@ -20,7 +20,7 @@ struct ClusterCompletion {
         // Nodes log each use of the root token, so it comes second once there is another.
         let tokens = inventory.isSecured ? [admin, root] : [root, admin]
         access = try AdminConnection(
-            to: inventory.current, authorityFile: directory.path(SetupFiles.authority),
+            to: inventory.current, authorityFile: directory.path(SetupFiles.authority), client: client,
             tokens: tokens.compactMap(\.self))
     }
 

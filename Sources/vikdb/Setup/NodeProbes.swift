@@ -9,11 +9,15 @@ struct AdminConnection: Sendable {
     /// Long enough for an election.
     private static let timeout: Duration = .seconds(5)
 
-    init(to nodes: [Inventory.Node], authorityFile: String, tokens: [String]) throws(CommandFailure) {
+    init(to nodes: [Inventory.Node], authorityFile: String, client: ClientCertificateFlags, tokens: [String])
+        throws(CommandFailure)
+    {
         guard !tokens.isEmpty else { throw CommandFailure("the directory has neither a root token nor an admin token") }
+        var settings = ConnectionSettings(endpoints: Self.targets(nodes), caFile: authorityFile)
+        settings.certificateFile = client.certificateFile
+        settings.keyFile = client.keyFile
         do throws(ConnectionSettings.Failure) {
-            configuration = try ConnectionSettings(endpoints: Self.targets(nodes), caFile: authorityFile)
-                .configuration()
+            configuration = try settings.configuration()
         } catch {
             throw CommandFailure("\(error)")
         }

@@ -1,6 +1,24 @@
 import ArgumentParser
 import VikDB
 
+/// For a cluster whose operator has since made it require client certificates.
+struct ClientCertificateFlags: ParsableArguments {
+    @Option(
+        name: .both("tls-cert-file"), help: .value("path", "Client certificate, if the nodes require one."),
+        completion: .file(), transform: FlagValues.file)
+    var certificateFile: String?
+
+    @Option(
+        name: .both("tls-key-file"), help: .value("path", "The key of that certificate."), completion: .file(),
+        transform: FlagValues.file)
+    var keyFile: String?
+
+    func validate() throws {
+        guard (certificateFile == nil) != (keyFile == nil) else { return }
+        throw ValidationError("-tls-cert-file and -tls-key-file must be given together")
+    }
+}
+
 /// `vikdb setup finish`: waits for the cluster, makes the planned changes, and enforces access tokens.
 struct SetupFinishCommand: Subcommand {
     static let configuration = CommandConfiguration(
@@ -23,6 +41,8 @@ struct SetupFinishCommand: Subcommand {
         transform: FlagValues.duration(timeouts))
     var timeout: Duration = .seconds(300)
 
+    @OptionGroup var client: ClientCertificateFlags
+
     private static let name: String = "setup finish"
     private static let timeouts: ClosedRange<Duration> = .seconds(1) ... .seconds(86_400)
     private static let pollInterval: Duration = .milliseconds(300)
@@ -38,7 +58,7 @@ struct SetupFinishCommand: Subcommand {
     private func finish() async throws(CommandFailure) {
         let start = ContinuousClock.now
         let directory = try SetupDirectory(directory)
-        var cluster = try ClusterCompletion(directory)
+        var cluster = try ClusterCompletion(directory, client: client)
         var reported: Set<String> = []
         while true {
             let obstacles = try await cluster.advance()

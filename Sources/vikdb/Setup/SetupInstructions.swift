@@ -6,10 +6,9 @@ struct SetupInstructions {
     static let openClusterNotice: String = "Until vikdb setup finish has run, the cluster is open to any client."
 
     var nodeTable: String {
-        var table = TextTable(["NODE", "API", "REPLICATION", "OTHER NAMES"])
+        var table = TextTable(["NODE", "API", "REPLICATION", "HOSTS"])
         for node in inventory.wanted {
-            let otherNames = node.hosts.count > 1 ? [node.hosts.dropFirst().joined(separator: ",")] : []
-            table.append([node.name, node.endpoint, node.replicationAddress] + otherNames)
+            table.append([node.name, node.endpoint, node.replicationAddress, node.hosts.joined(separator: ",")])
         }
         return table.text
     }

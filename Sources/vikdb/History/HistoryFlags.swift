@@ -64,18 +64,6 @@ struct HistoryFlags: ParsableArguments {
     }
 }
 
-extension String {
-    /// The text as one word of a shell command, in quotes unless no shell treats any of its characters specially.
-    var shellQuoted: String {
-        func isSafe(_ character: Character) -> Bool {
-            guard character.isASCII else { return false }
-            return character.isLetter || character.isNumber || "/._-:,".contains(character)
-        }
-        let isPlain = !isEmpty && allSatisfy(isSafe)
-        return isPlain ? self : "'" + replacing("'", with: #"'\''"#) + "'"
-    }
-}
-
 extension FlagValues {
     /// Parses a version, a time, or a duration that stands for that long ago.
     @Sendable static func point(_ text: String) throws -> VikClient.Point {

@@ -21,6 +21,7 @@ extension ProcessTests {
             let interrupted: Bool
             let notApplied: Int
             let unknown: Int
+            let abandoned: Int
             let wrongGets: Int
             let latencyUs: [String: Double]
             let failedAttempts: [String: Int]
@@ -113,6 +114,16 @@ extension ProcessTests {
             #expect(access(shell.path("report.json"), F_OK) != 0)
         }
 
+        /// Each attempt at a node that hangs takes 15 seconds.
+        @Test func retryGoesToAnotherNodeThanTheOneThatFailed() throws {
+            let node = try SingleNode()
+            let shell = CommandShell(node)
+            defer { extendLifetime((node, shell)) }
+            let targets = "127.0.0.1:\(Ports.take()),$VIKDB_ENDPOINTS"
+            let run = try shell.run("vikbench --target \(targets) --ops 5 --clients 1 --json -")
+            #expect(try Figures(json: run.output).failedAttempts == ["connection refused": 1])
+        }
+
         @Test func tokenForThePrefixSufficesAndThePrintedCommandDeletesOnlyTheBenchmarksKeys() throws {
             let secured = try SecuredCluster()
             let shell = CommandShell(endpoints: secured.endpoints)
@@ -174,6 +185,48 @@ extension ProcessTests {
             #expect(run.exit == .code(0), "\(run.errors)")
             #expect(run.output.contains(/warning: the run reached only [\d,]+ of 1,000,000 operations/))
             #expect(run.output.contains("values of 1,024 B") && run.output.contains("all 10 gets were correct"))
+        }
+
+        @Test func operationsThatATimedRunNeverStartedAreCounted() throws {
+            let run = try CommandShell().run(
+                "vikbench --nodes 1 --dir . --clients 1 --rate 1000000 --duration 500ms --warmup 0 --json -")
+            let figures = try Figures(json: run.output)
+            #expect(figures.runs[0].acknowledged + figures.abandoned == 500_000)
+            #expect(run.errors.contains(/the latencies leave out [\d,]+ puts that never started/), "\(run.errors)")
+        }
+
+        @Test func everyClientConnectsBeforeTheRunEvenIfTheWarmUpIsShort() throws {
+            let node = try SingleNode()
+            let shell = CommandShell(node)
+            defer { extendLifetime((node, shell)) }
+            let run = try shell.start(
+                "run", "exec vikbench --target $VIKDB_ENDPOINTS --rate 1 --warmup 1 --duration 1h --clients 200")
+            defer { run.kill() }
+            // The first key is the warm-up's.
+            try waitForKeys(2, shell)
+            #expect(try FileManager.default.contentsOfDirectory(atPath: "/proc/\(run.id)/fd").count > 200)
+        }
+
+        /// The leader announces the address of an unrelated node. A follower that announces the same cannot redirect.
+        @Test(arguments: [false, true])
+        func putsGoThroughAFollowerAndNeverToAnAddressOutsideTheTarget(allAnnounceIt: Bool) throws {
+            let stranger = try SingleNode()
+            let shell = CommandShell(stranger)
+            let cluster = ClusterProcess(nodes: 2, flags: ClusterProcess.stableLeaderFlags)
+            defer { extendLifetime((stranger, shell, cluster)) }
+            for (place, node) in cluster.nodes.enumerated() {
+                let host = allAnnounceIt || place == 0 ? "127.0.0.1" : "localhost"
+                try node.start(adding: ["-advertise-addr", "\(host):\(stranger.process.apiPort)"])
+            }
+            let leader = try cluster.waitForLeader()
+            let follower = try #require(cluster.nodes.first { $0 !== leader })
+            try poll(for: "the follower to know the leader") { () throws -> Void? in
+                let answer = try follower.client().request("PUT", "/kv/YQ", body: #"{"value":"eA=="}"#)
+                return answer.text.contains(":\(stranger.process.apiPort)") ? () : nil
+            }
+            let run = try shell.run("vikbench --target \(follower.host):\(follower.apiPort) --ops 20 --clients 2")
+            #expect(run.exit == .code(0) && run.errors.contains("puts go through a follower"), "\(run.errors)")
+            #expect(try shell.run("vikdb delete -prefix vikbench/ -dry-run").output == "0\n")
         }
 
         @Test func warmUpKeepsToTheRate() throws {

@@ -27,6 +27,10 @@ final class ClientGroup<System: SystemUnderTest> {
         try eventLoop.flatSubmit { [session] in session.value.run(length, clients: clients, label: label) }.wait()
     }
 
+    func connect(clients: Int) throws {
+        try eventLoop.flatSubmit { [session] in session.value.connect(clients: clients) }.wait()
+    }
+
     func readBack(node: Int, label: String) throws -> ReadBackFigures {
         try eventLoop.flatSubmit { [session] in session.value.readBack(node: node, label: label) }.wait()
     }

@@ -102,6 +102,8 @@ struct ClusterBenchmark {
         let figures = try clients.run(plan.warmup, clients: count, label: label("warm-up", count))
         results.update { $0.wrongValues.add(figures.wrongValues) }
         if let reason = figures.stopReason { throw BenchmarkError(reason) }
+        // A warm-up at a low rate does not reach every client, and the run would measure their TCP and TLS handshakes.
+        if plan.rate != nil, figures.acknowledged < count { try clients.connect(clients: count) }
         guard figures.elapsedSeconds ?? 0 >= Self.leastSecondsToJudgeRate else { return }
         if let shortfall = plan.shortfall(of: figures) { printNotice("the warm-up \(shortfall)") }
     }

@@ -17,7 +17,8 @@ struct ClusterCommand: ParsableCommand {
 
             Only --target selects a running cluster, never VIKDB_ENDPOINTS; TLS and tokens are set as for vikdb. The \
             keys go into a folder under --prefix and remain, so vikbench prints the command that deletes them. The \
-            load uses up the cluster's history. Followers forward puts that have a token, so list the leader first.
+            load uses up the cluster's history. Requests go only to these addresses. A follower forwards puts that \
+            have a token, or whose leader is not listed, so list all nodes and the leader first.
 
             A closed loop slows down with the cluster. With --rate, latency counts from when an operation was due, so \
             pauses show in full; use enough clients for all pending operations. A failed operation is retried until \
@@ -43,7 +44,7 @@ struct ClusterCommand: ParsableCommand {
               fdatasync_us_p50          median time to overwrite and sync 4 KiB
               not_applied, unknown      failed attempts at puts, by outcome
               failed_attempts           by cause; first_failure has one in full
-              abandoned                 operations that never succeeded
+              abandoned                 due, but never started or never succeeded
               verified, verified_keys   the result of reading the keys back
               wrong_gets                gets of --reads that returned a wrong value
               problem, interrupted      why the benchmark is not verified
@@ -95,7 +96,9 @@ struct ClusterCommand: ParsableCommand {
     @Option(help: .value("count", "Operations per measured run.", default: "\(ClusterPlan.defaultOperations)"))
     var ops: Int?
     @Option(
-        help: .time("The length of each run, instead of --ops.", in: durations),
+        help: .time(
+            "The length of each run, instead of --ops. With --rate, overdue operations get up to a tenth longer.",
+            in: durations),
         transform: FlagValues.duration(durations))
     var duration: Duration?
     @Option(help: .value("percent", "The share of operations that are linearizable gets, from 0 to 99."))

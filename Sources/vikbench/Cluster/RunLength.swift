@@ -1,7 +1,7 @@
 import NIOCore
 
 /// When a run ends.
-enum RunLength: Sendable, Equatable {
+package enum RunLength: Sendable, Equatable {
     case operations(Int)
     case time(TimeAmount)
 
@@ -21,6 +21,14 @@ enum RunLength: Sendable, Equatable {
         case .operations(let count): count
         case .time(let time): rate.map { Int((Double($0) * time.inSeconds).rounded(.up)) }
         }
+    }
+
+    /// When the last operation may start; nil if there is no limit.
+    ///
+    /// An open loop gets a tenth longer for the operations that are overdue. Without them, a stall near the end would
+    /// be missing from the percentiles. A run that needs even more time has missed its rate, and says so.
+    package func deadline(at rate: Int?) -> TimeAmount? {
+        time.map { rate == nil ? $0 : $0 + .nanoseconds($0.nanoseconds / 10) }
     }
 
     /// - Parameter unit: what the operations are called.

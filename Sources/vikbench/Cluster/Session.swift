@@ -24,8 +24,18 @@ final class Session {
     func run(_ length: RunLength, clients: Int, label: String) -> EventLoopFuture<RunFigures> {
         let load = load(length.maximumOperations(at: plan.rate), readPercent: plan.readPercent, clients)
         let figures = run(load, clients, plan.rate, ProgressLine(label: label))
-        if let time = length.time { eventLoop.assumeIsolated().scheduleTask(in: time) { load.stop() } }
+        if let deadline = length.deadline(at: plan.rate) {
+            eventLoop.assumeIsolated().scheduleTask(in: deadline) { load.stop() }
+        }
         return figures
+    }
+
+    /// Has each client make one request. If that fails, so will the run, which reports it.
+    func connect(clients: Int) -> EventLoopFuture<Void> {
+        let loop = ClientLoop(
+            OneGetEach(clients: clients), clients: clients, RetryPolicy(timeout: .zero), system: system,
+            eventLoop: eventLoop, progress: ProgressLine(label: "connecting"))
+        return loop.run().assumeIsolated().map { extendLifetime(loop) }.nonisolated()
     }
 
     func putUntilStopped(clients: Int, rate: Int) -> EventLoopFuture<RunFigures> {
@@ -68,6 +78,7 @@ final class Session {
             let elapsed = start.elapsed(until: ClockReading())
             var figures = RunFigures(loop.record, loop.timeline, elapsed: elapsed)
             figures.wrongValues = load.wrongValues
+            figures.abandoned = loop.record.abandoned + load.dropped
             figures.stopReason = loop.stopReason
             return figures
         }.nonisolated()

@@ -7,6 +7,8 @@ package final class Load: OperationSource {
     private var remaining: Int
     /// In hundredths of a get. It accumulates while clients have nothing to read yet, so the share is met later.
     private var owedGets: Int = 0
+    /// The operations of ``total`` that ``stop()`` has prevented.
+    private(set) var dropped: Int = 0
     package private(set) var wrongValues = WrongValues()
 
     /// - Parameters:
@@ -33,6 +35,7 @@ package final class Load: OperationSource {
 
     /// Issues no further operations.
     func stop() {
+        if total != nil { dropped += remaining }
         remaining = 0
     }
 

@@ -63,7 +63,7 @@ extension Report {
     private var abandonedOperations: String? {
         let abandoned = runs.reduce(0) { $0 + ($1.abandoned ?? 0) }
         guard abandoned > 0 else { return nil }
-        return "warning: the latencies leave out \(counted(abandoned, plan.unit)) that never succeeded"
+        return "warning: the latencies leave out \(counted(abandoned, plan.unit)) that never started or never succeeded"
     }
 
     private var wrongGets: String? {

@@ -15,12 +15,12 @@ final class HTTPClients: SystemUnderTest {
     private let workload: Workload
     private let eventLoop: any EventLoop
     private var clients: [Client]
-    /// Where puts go. Updated by redirects, and by ``findLeader()`` after a failure.
+    /// Where puts go, always one of the targets. Updated by redirects, and by ``findLeader()`` after a failure.
     private var leader: APITarget
-    private var nextGuess = 0
-    private var hasFailed = false
+    /// The last node that failed an attempt while puts went to it.
+    private var suspect: APITarget?
     private var hasAcknowledgement: Bool = false
-    /// Whether followers are asked to forward puts, because the leader cannot be reached from here.
+    /// Whether followers are asked to forward puts, because the leader cannot be used directly.
     private var forwards: Bool = false
     private var awaited: AwaitedAcknowledgement?
 
@@ -31,7 +31,7 @@ final class HTTPClients: SystemUnderTest {
 
     private struct Client {
         var operation: Operation?
-        var wasRedirected = false
+        var wasRerouted: Bool = false
         var started = NIODeadline.now()
         var connection: TargetConnection?
     }
@@ -57,16 +57,15 @@ final class HTTPClients: SystemUnderTest {
 
     func perform(_ operation: Operation, client: Int) {
         clients[client].operation = operation
-        clients[client].wasRedirected = false
+        clients[client].wasRerouted = false
         clients[client].started = .now()
         send(client)
     }
 
+    /// Moves on to the next target. A late failure at an earlier one is no reason to leave a node that works.
     func findLeader() {
-        guard hasFailed else { return }
-        hasFailed = false
-        leader = targets[nextGuess % targets.count]
-        nextGuess += 1
+        guard suspect.take() == leader, let position = targets.firstIndex(of: leader) else { return }
+        leader = (targets[position...] + targets[..<position]).first { $0 != leader } ?? leader
     }
 
     /// The time at which a node other than `dead` next acknowledges a put. Times out after a minute.
@@ -86,6 +85,10 @@ final class HTTPClients: SystemUnderTest {
         guard let awaited, node != awaited.dead else { return }
         self.awaited = nil
         awaited.found.succeed(.now())
+    }
+
+    private func noteFailure(at node: APITarget) {
+        if node == leader { suspect = node }
     }
 
     private func send(_ client: Int) {
@@ -135,9 +138,8 @@ final class HTTPClients: SystemUnderTest {
             .whenComplete { [self] result in
                 do {
                     let channel = try result.get()
-                    let connection = TargetConnection(
-                        target: target, authorization: targets.contains(target) ? authorization : nil
-                    ) { [weak self] connection, event in
+                    let connection = TargetConnection(target: target, authorization: authorization) {
+                        [weak self] connection, event in
                         self?.handle(event, of: client, from: connection)
                     }
                     try channel.pipeline.syncOperations.addHandler(connection)
@@ -157,32 +159,52 @@ final class HTTPClients: SystemUnderTest {
             fail(client, .unknown, cause: cause, at: connection.target)
         case .response(let response):
             guard let operation = clients[client].operation else { return }
-            if response.status == .temporaryRedirect, case .put = operation, !clients[client].wasRedirected,
-                let target = response.location.flatMap(Self.target(of:)), trust != nil || !target.isSecure
-            {
-                clients[client].wasRedirected = true
-                leader = target
+            if case .put = operation, response.status != .ok, !clients[client].wasRerouted, reroute(after: response) {
+                clients[client].wasRerouted = true
                 send(client)
             } else {
                 let outcome = response.outcome(of: operation)
                 switch outcome {
                 case .acknowledged: noteAcknowledgement(by: connection.target)
                 case .value: break
-                case .failed: hasFailed = true
+                case .failed: noteFailure(at: connection.target)
                 }
                 complete(client, outcome)
             }
         }
     }
 
+    /// Finds another way for puts if the response is a follower's, and returns whether it is.
+    ///
+    /// A redirect is followed only to a target. From here, any other address may belong to another cluster, as a remote
+    /// node's localhost does.
+    private func reroute(after response: TargetConnection.Response) -> Bool {
+        if response.status == .temporaryRedirect, let target = response.location.flatMap(Self.target(of:)) {
+            if targets.contains(target) {
+                leader = target
+            } else {
+                forwardPuts(because: "the leader's address, \(target), is not in --target")
+            }
+            return true
+        }
+        guard response.isUnableToRedirect else { return false }
+        forwardPuts(because: "it cannot redirect them: start each node with its own -advertise-addr")
+        return true
+    }
+
+    private func forwardPuts(because reason: String) {
+        guard !forwards else { return }
+        forwards = true
+        printNotice("puts go through a follower, because \(reason)")
+    }
+
     /// Ends the client's attempt, if it has one, because its connection has failed.
     private func fail(_ client: Int, _ kind: AttemptFailure.Kind, cause: String, at target: APITarget) {
         guard clients[client].operation != nil else { return }
-        hasFailed = true
+        noteFailure(at: target)
         let reason = "\(target): \(cause)"
-        if clients[client].wasRedirected, !hasAcknowledgement, !forwards {
-            forwards = true
-            printNotice("puts go through a follower, because the leader cannot be reached at \(reason)")
+        if clients[client].wasRerouted, !hasAcknowledgement {
+            forwardPuts(because: "the leader cannot be reached at \(reason)")
         }
         complete(client, .failed(AttemptFailure(kind, cause: cause, reason: reason)))
     }

@@ -19,10 +19,15 @@ extension TargetConnection.Response {
     private static let maximumCodeLength: Int = 32
     private static let maximumErrorLength: Int = 300
 
+    /// Whether a follower has no usable address for the leader. It can still forward.
+    var isUnableToRedirect: Bool { decodedBody?.code == "leader_unreachable" }
+
+    private var decodedBody: Body? { try? JSONDecoder().decode(Body.self, from: Data(body.readableBytesView)) }
+
     func outcome(of operation: Operation) -> Outcome {
         // The response body of a successful put is not needed, so skip parsing it.
         if case .put = operation, status == .ok { return .acknowledged }
-        let body = try? JSONDecoder().decode(Body.self, from: Data(body.readableBytesView))
+        let body = decodedBody
         if case .get = operation {
             if status == .ok, let value = body?.value { return .value(Array(value)) }
             if body?.code == "key_not_found" { return .value(nil) }

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs the tests of clients/python against real nodes. The first run installs pytest and h11 from PyPI.
+# Runs the tests of clients/python against real nodes. The first run installs pytest, h11 and the web servers.
 #
 #     scripts/python-client-test.sh [PYTEST-ARGUMENT…]
 #     VIKDB_BINARIES=DIR scripts/python-client-test.sh      tests with the `vikdb` in DIR instead of the last build
@@ -13,7 +13,8 @@ if [ ! -x "$binaries/vikdb" ]; then
     echo "There is no $binaries/vikdb: run make build first." >&2
     exit 1
 fi
-scripts/python-tools.sh "$tools" h11==0.16.0 pytest==9.2.0
+scripts/python-tools.sh "$tools" h11==0.16.0 pytest==9.2.0 \
+    fastapi==0.170.4 gevent==26.9.0 gunicorn==27.0.1 uvicorn==0.58.0
 
 cd clients/python
-PATH=$binaries:$PATH PYTHONPATH=$PWD/src exec "$tools/bin/python" -m pytest --quiet "$@"
+PATH=$binaries:$PATH:/usr/sbin PYTHONPATH=$PWD/src exec "$tools/bin/python" -m pytest --quiet "$@"

@@ -29,6 +29,13 @@ def db(cluster):
 
 
 @pytest.fixture
+def other_db(cluster):
+    """Stands for another process: its waiters do not queue locally behind those of `db`."""
+    with vikdb.Client(cluster.endpoints, timeout=60) as client:
+        yield client
+
+
+@pytest.fixture
 def async_db(cluster):
     client = vikdb.AsyncClient(cluster.endpoints, timeout=60)
     yield client

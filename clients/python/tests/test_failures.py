@@ -1,7 +1,6 @@
 import asyncio
 import gc
 import socket
-import threading
 import weakref
 
 import pytest
@@ -9,7 +8,7 @@ from support import HANG_UP, PATIENCE, Reply, endpoints_from, failure, relay, su
 
 import vikdb
 from vikdb import _keeper, _recipe
-from vikdb._router import Pool
+from vikdb._pool import Pool
 
 
 @pytest.mark.parametrize("fault", ["kill", "freeze"])
@@ -77,25 +76,6 @@ def test_another_servers_response_is_not_taken_for_a_result(fake_node, reply):
 def test_a_proxy_whose_node_is_down_is_retried(fake_node):
     node = fake_node(Reply(502, b"Bad Gateway"), success(version=7))
     assert vikdb.Client(node.url, timeout=PATIENCE).put("a", "b") == 7
-
-
-@pytest.mark.real_time
-def test_a_hung_name_lookup_does_not_outlast_the_timeout(monkeypatch):
-    release = threading.Event()
-
-    def hang(*arguments, flags, **options):
-        if not flags:
-            release.wait(PATIENCE)
-        raise socket.gaierror("unknown")
-
-    monkeypatch.setattr(socket, "getaddrinfo", hang)
-    with pytest.raises(vikdb.Unavailable, match="not resolved in time"):
-        vikdb.Client("localhost:1", timeout=0.2).get("a")
-    release.set()
-
-
-def test_a_host_name_is_resolved(cluster, key):
-    assert vikdb.Client(cluster.endpoints[0].replace("127.0.0.1", "localhost"), timeout=PATIENCE).increment(key) == 1
 
 
 def test_what_a_block_learns_about_a_failed_node_spares_the_next(cluster, fake_node, monkeypatch):

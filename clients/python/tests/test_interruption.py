@@ -11,7 +11,7 @@ import pytest
 from support import PATIENCE, eventually, success, tickets
 
 import vikdb
-from vikdb import _runtime
+from vikdb import _runtime, _turnstile
 from vikdb._connection import Connection
 
 
@@ -43,7 +43,7 @@ async def cancel_at_every_wait(monkeypatch, start, check):
 
 async def test_a_client_stays_usable_wherever_a_call_is_cancelled(cluster, db, key, monkeypatch):
     # With one slot, a leak would stop the next request.
-    monkeypatch.setattr(_runtime, "MAX_CONCURRENT_REQUESTS", 1)
+    monkeypatch.setattr(_turnstile, "MAX_CALLS", 1)
     client = vikdb.AsyncClient(cluster.endpoints, timeout=PATIENCE)
     db.put(key + "/other", "other")
 
@@ -330,12 +330,12 @@ def test_inspecting_a_lock_does_not_release_it(db, key):
 def test_a_thread_that_cannot_run_its_loop_is_an_error_rather_than_a_hang(cluster, program):
     source = """
         import asyncio, sys, vikdb
-        # Under gevent, all threads share the loop that is running.
+        # Under eventlet, all threads share the loop that is running.
         asyncio.events._get_running_loop = object
         with vikdb.Client(sys.argv[1:]).mirror("a"):
             pass
         """
-    assert "gevent" in program(source, *cluster.endpoints).finish().splitlines()[-1]
+    assert "needs a real thread" in program(source, *cluster.endpoints).finish().splitlines()[-1]
 
 
 def test_a_program_can_end_while_a_suspended_generator_has_a_block_open(cluster, key, program):

@@ -1,8 +1,11 @@
 import asyncio
 import inspect
 import pickle
+import typing
+from collections.abc import Generator
 from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime, timedelta, timezone
+from unittest import mock
 
 import pytest
 from support import failure, success
@@ -225,6 +228,11 @@ def test_both_clients_have_the_same_documented_methods():
         (lambda db: db.history(), ValueError, "either"),
         (lambda db: db.watch(), ValueError, "either"),
         (lambda db: db.watch("a", after="1&key=b"), ValueError, "position"),
+        (lambda db: db.watch("a", timeout=-1), ValueError, "not negative"),
+        (lambda db: db.update("a", "value"), TypeError, "take an entry"),
+        (lambda db: db.mirror("a", on_change="reload"), TypeError, "function"),
+        (lambda db: db.mirror("a", on_change=asyncio.sleep), TypeError, "AsyncClient"),
+        (lambda db: db.lock("a").release(), RuntimeError, "acquire"),
         (lambda db: db.lock("a", wait=-1), ValueError, "not negative"),
         (lambda db: db.lock("a").fence, RuntimeError, "with"),
         (lambda db: db.mirror("a").snapshot(), RuntimeError, "with"),
@@ -242,3 +250,60 @@ def test_a_nodes_advice_is_given_in_pythons_terms(db, key):
         db.get(key, at=1_000_000_000)
     with pytest.raises(vikdb.Gone, match="use a mirror$"):
         next(db.watch(key, after="1@0123456789abcdef"))
+
+
+@pytest.mark.parametrize("initial", [None, "1"])
+def test_an_update_starts_over_instead_of_overwriting_another_write(db, key, initial):
+    seen = []
+
+    def append(entry):
+        seen.append(entry and entry.text)
+        if len(seen) == 1:
+            db.put(key, "theirs", ttl=3600)
+        return f"{seen[-1]} mine"
+
+    if initial:
+        db.put(key, initial)
+    result = db.update(key, append)
+    assert seen == [initial, "theirs"]
+    assert result.text == "theirs mine"
+    assert db.get(key) == result
+    assert db.get(key).expires_in > 3000
+
+
+async def test_concurrent_updates_lose_nothing(async_db, key):
+    async def add_one(entry):
+        return str(int(entry.text) + 1 if entry else 1)
+
+    await asyncio.gather(*(async_db.update(key, add_one) for _ in range(10)))
+    assert (await async_db.get(key)).text == "10"
+
+
+def test_an_update_whose_function_returns_nothing_writes_nothing(db, key):
+    with pytest.raises(TypeError, match="function's result"):
+        db.update(key, lambda entry: None)
+    assert db.get(key) is None
+
+
+def test_an_update_gives_up_after_the_timeout(fake_node):
+    def respond(request):
+        return success(version=1) if request.command == "GET" else failure(412, "precondition_failed", version=2)
+
+    # A stall of the machine can end a request instead.
+    with pytest.raises((vikdb.ConditionFailed, vikdb.Unavailable)):
+        vikdb.Client(fake_node(respond).url, timeout=0.2).update("a", lambda entry: "b")
+
+
+def test_history_does_not_depend_on_a_nodes_default_consistency(fake_node):
+    node = fake_node(success(items=[], oldest=0))
+    list(vikdb.Client(node.url).history("a"))
+    assert "consistency=linearizable" in node.requests[0].path
+
+
+def test_tools_see_the_synchronous_client_as_synchronous():
+    for double in (mock.Mock(spec=vikdb.Client), mock.create_autospec(vikdb.Client, instance=True)):
+        double.get.return_value = 7
+        assert double.get("a") == 7
+    assert inspect.unwrap(vikdb.Client.get) is vikdb.Client.get
+    assert typing.get_origin(inspect.signature(vikdb.Client.scan).return_annotation) is Generator
+    assert typing.get_origin(typing.get_type_hints(vikdb.Client.history)["return"]) is Generator

@@ -7,6 +7,7 @@ import json
 import os
 import re
 import signal
+import sys
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -67,45 +68,46 @@ def test_an_exception_in_the_block_releases_the_lock(db, key):
 
 
 @pytest.mark.parametrize("wait", [0, 0.3])
-def test_a_wait_that_ends_raises_and_leaves_no_ticket(db, key, wait):
-    with db.lock(key), pytest.raises(vikdb.LockHeld), db.lock(key, wait=wait):
+def test_a_wait_that_ends_raises_and_leaves_no_ticket(db, other_db, key, wait):
+    with db.lock(key), pytest.raises(vikdb.LockHeld), other_db.lock(key, wait=wait):
         pass
     assert tickets(db, key) == []
 
 
-def test_waiters_are_served_in_order_of_arrival_with_growing_fences(db, key, threads, monkeypatch):
+def test_waiters_are_served_in_order_of_arrival_with_growing_fences(cluster, db, key, threads, monkeypatch):
     # A waiter that is slow to take its turn must not be evicted.
     monkeypatch.setattr(_lock_queue, "STALL_TIME", PATIENCE)
     waiters = []
     with db.lock(key) as lock:
         for _ in range(7):
-            waiters.append(threads.submit(take, db, key))
+            waiters.append(threads.submit(take, vikdb.Client(cluster.endpoints, timeout=PATIENCE), key))
             eventually(lambda: len(tickets(db, key)) == len(waiters))
     fences = [lock.fence] + [waiter.result() for waiter in waiters]
     assert fences == sorted(set(fences))
 
 
-def test_holders_never_overlap(db, key, threads):
+def test_holders_never_overlap(cluster, db, key, threads):
     def add_one():
         db.put(key + "/n", str(int(db.get(key + "/n").text) + 1))
 
     db.put(key + "/n", "0")
-    list(threads.map(lambda _: take(db, key, add_one), range(24)))
+    clients = [vikdb.Client(cluster.endpoints, timeout=PATIENCE) for _ in range(4)]
+    list(threads.map(lambda client: take(client, key, add_one), clients * 6))
     assert db.get(key + "/n").text == "24"
 
 
-def test_a_lock_whose_ticket_would_be_too_long_works_without_a_queue(db, key):
+def test_a_lock_whose_ticket_would_be_too_long_works_without_a_queue(db, other_db, key):
     name = key.ljust(4096, "x")
-    with db.lock(name), pytest.raises(vikdb.LockHeld), db.lock(name, wait=0.3):
+    with db.lock(name), pytest.raises(vikdb.LockHeld), other_db.lock(name, wait=0.3):
         pass
     assert take(db, name) > 0
 
 
 @pytest.mark.parametrize("case", CASES["names"], ids=lambda case: case["lock"])
-def test_a_waiter_stores_the_ticket_that_all_clients_agree_on(db, threads, case):
+def test_a_waiter_stores_the_ticket_that_all_clients_agree_on(db, other_db, threads, case):
     db.delete_prefix(".vikdb/waiters/")
     with db.lock(case["lock"]):
-        waiter = threads.submit(take, db, case["lock"], lambda: remaining.extend(db.scan(".vikdb/waiters/")))
+        waiter = threads.submit(take, other_db, case["lock"], lambda: remaining.extend(db.scan(".vikdb/waiters/")))
         remaining = []
         (ticket,) = eventually(lambda: list(db.scan(".vikdb/waiters/")))
     waiter.result()
@@ -288,7 +290,7 @@ def test_a_client_that_has_reached_its_cluster_waits_out_an_outage_for_a_new_loc
     node = fake_node(success(version=1), HANG_UP)
     db = vikdb.Client(node.url)
     db.put("a", "")
-    db._router.timeout = 0.05
+    db._session.block_router.timeout = 0.05
     began = time.monotonic()
     with pytest.raises(vikdb.Unavailable), db.lock("a", wait=0.5):
         pass
@@ -359,3 +361,65 @@ def test_a_holder_that_can_renew_but_cannot_see_its_key_gives_up(cluster, key, f
     with pytest.raises(vikdb.LockLost, match="could not be read"), vikdb.Client(proxy.url).lock(key, ttl=3) as lock:
         is_blind.set()
         lock.lost.wait(PATIENCE)
+
+
+def test_one_thread_can_release_what_another_has_acquired(db, key, threads):
+    lock = threads.submit(db.lock(key).acquire).result()
+    assert lock.held
+    assert db.get(key).version == lock.fence
+    lock.release()
+    lock.release()
+    assert not lock.held
+    assert not lock.lost.is_set()
+    assert db.get(key) is None
+
+
+def test_a_release_reports_a_loss(db, key):
+    lock = db.lock(key, ttl=600).acquire()
+    db.delete(key)
+    assert lock.lost.wait(PATIENCE)
+    with pytest.raises(vikdb.LockLost):
+        lock.release()
+
+
+async def test_the_loss_of_an_acquired_lock_cancels_no_task(async_db, key):
+    lock = await async_db.lock(key, ttl=600).acquire()
+    await async_db.delete(key)
+    await lock.lost.wait()
+    with pytest.raises(vikdb.LockLost):
+        await lock.release()
+    await lock.release()
+
+
+async def fail_in_a_task_group():
+    async def fail():
+        raise ZeroDivisionError
+
+    with contextlib.suppress(Exception):
+        async with asyncio.TaskGroup() as group:
+            group.create_task(fail())
+
+
+@pytest.mark.skipif(sys.version_info < (3, 11), reason="needs TaskGroup")
+async def test_a_loss_is_reported_after_a_task_group_has_failed_in_the_block(async_db, key):
+    with pytest.raises(vikdb.LockLost):
+        async with async_db.lock(key, ttl=600):
+            await fail_in_a_task_group()
+            await async_db.delete(key)
+            await asyncio.Event().wait()
+
+
+@pytest.mark.skipif(sys.version_info < (3, 11), reason="3.10 does not count cancellations")
+async def test_a_loss_during_a_cancelled_blocks_clean_up_does_not_swallow_the_cancellation(async_db, key):
+    async def hold():
+        async with async_db.lock(key, ttl=600):
+            try:
+                asyncio.current_task().cancel()
+                await asyncio.Event().wait()
+            finally:
+                await async_db.delete(key)
+                await asyncio.Event().wait()
+
+    task = asyncio.create_task(hold())
+    await asyncio.wait([task])
+    assert task.cancelled()

@@ -4,10 +4,10 @@ import pickle
 import threading
 
 import pytest
-from support import PATIENCE, Reply, cli, endpoints_from, eventually, failure, restore
+from support import HANG_UP, PATIENCE, Reply, cli, endpoints_from, eventually, failure, restore
 
 import vikdb
-from vikdb import _snapshot, _watch, txn
+from vikdb import _snapshot, _watch_reader, txn
 from vikdb.testing import Cluster
 
 
@@ -86,7 +86,7 @@ def test_an_interrupted_reload_is_never_shown_and_begins_again(fake_node):
 
 
 def test_a_node_that_pauses_while_it_lists_the_state_is_probed_rather_than_left(fake_node, monkeypatch):
-    monkeypatch.setattr(_watch, "PROGRESS_SILENCE", 0.4)
+    monkeypatch.setattr(_watch_reader, "PROGRESS_SILENCE", 0.4)
     pausing = fake_node(Reply(200, state_lines(5, b"a")[:-1], hangs=True), Reply(503, b""))
     healthy = fake_node(Reply(200, state_lines(5, b"a"), hangs=True))
     with vikdb.Client([pausing.url, healthy.url]).mirror(""):
@@ -133,3 +133,82 @@ def test_a_change_copies_only_a_small_part_of_a_snapshot():
     copied = sum(len(new) for old, new in zip(before._buckets, after._buckets, strict=True) if old is not new)
     assert len(after) == len(before) - 1
     assert copied < len(before) / 50
+
+
+@pytest.mark.parametrize("outage", [HANG_UP, Reply(200, state_lines(5)[:1])], ids=["no response", "empty streams"])
+def test_a_mirror_that_has_lost_the_cluster_warns_once(fake_node, caplog, monkeypatch, outage):
+    monkeypatch.setattr(_watch_reader, "OUTAGE_TIME", 0.05)
+    node = fake_node(Reply(200, state_lines(5, b"a")), outage)
+    with vikdb.Client(node.url, timeout=PATIENCE).mirror("config/"):
+        eventually(lambda: caplog.messages and len(node.requests) >= 5)
+    (message,) = caplog.messages
+    assert message.startswith("the mirror of 'config/' is falling behind")
+
+
+def test_on_change_gets_the_first_state_at_the_start_and_outlasts_its_own_errors(db, key, caplog):
+    states = []
+
+    def on_change(state):
+        states.append(texts(state))
+        assert states[-1] != {key: "bad"}
+
+    mirror = db.mirror(key, on_change=on_change).start()
+    assert states == [{}]
+    db.put(key, "bad")
+    eventually(lambda: "on_change of the mirror" in caplog.text)
+    db.put(key, "good")
+    eventually(lambda: len(states) == 3)
+    mirror.close()
+    mirror.close()
+    assert states[-1] == {key: "good"}
+
+
+def test_a_blocked_callback_holds_up_neither_its_mirror_nor_a_lock_and_then_skips_ahead(db, key):
+    states = []
+    proceed = threading.Event()
+
+    def on_change(state):
+        states.append(texts(state))
+        if state:
+            proceed.wait(PATIENCE)
+
+    with db.mirror(key + "/", on_change=on_change) as mirror:
+        db.put(key + "/", "1")
+        eventually(lambda: len(states) == 2)
+        with db.lock(key):
+            db.put(key + "/", "2")
+            db.put(key + "/", "3")
+        eventually(lambda: texts(mirror.snapshot()) == {key + "/": "3"})
+        proceed.set()
+        eventually(lambda: len(states) == 3)
+    assert [state.get(key + "/") for state in states] == [None, "1", "3"]
+
+
+def test_a_callback_can_close_its_mirror(db, key):
+    has_closed = threading.Event()
+
+    def on_change(state):
+        if state:
+            mirror.close()
+            has_closed.set()
+
+    mirror = db.mirror(key, on_change=on_change).start()
+    db.put(key, "")
+    assert has_closed.wait(PATIENCE)
+
+
+def test_a_mirror_does_not_open_if_the_first_callback_fails(db, key):
+    mirror = db.mirror(key, on_change=lambda state: state["missing"])
+    with pytest.raises(KeyError):
+        mirror.start()
+    with pytest.raises(RuntimeError, match="inside"):
+        mirror.snapshot()
+
+
+async def test_a_plain_callback_does_not_run_on_the_loop_that_renews(async_db, key):
+    threads = []
+    mirror = await async_db.mirror(key, on_change=lambda state: threads.append(threading.current_thread())).start()
+    await async_db.put(key, "")
+    await asyncio.to_thread(eventually, lambda: len(threads) == 2)
+    await mirror.close()
+    assert threading.current_thread() not in threads

@@ -72,3 +72,36 @@ def test_sigterm_to_pytest_ends_the_fixtures_nodes(tmp_path):
             os.kill(pid, signal.SIGKILL)
             survivors.append(pid)
     assert survivors == []
+
+
+def test_the_fixture_keeps_only_its_own_tests_away_from_the_environments_cluster(db, key, tmp_path):
+    source = f"""
+        import asyncio, os, pytest, vikdb
+        clients = [vikdb.Client(timeout=60), vikdb.Client(os.environ["VIKDB_ENDPOINTS"], timeout=60)]
+        async_db = vikdb.AsyncClient(timeout=60)
+        early_lock = clients[0].lock("{key}/lock")
+
+        @pytest.fixture
+        def careless_clean_up():
+            yield
+            with pytest.raises(RuntimeError, match="add vikdb_cluster"):
+                clients[0].delete("{key}")
+
+        def test_with_the_fixture(careless_clean_up, vikdb_client):
+            for db in [*clients, vikdb.Client(timeout=60)]:
+                db.delete("{key}")
+                with db.lock("lock"):
+                    assert vikdb_client.get("lock")
+            asyncio.run(async_db.delete("{key}"))
+            with pytest.raises(RuntimeError, match="real cluster"):
+                early_lock.acquire()
+
+        def test_without_it():
+            assert clients[0].get("{key}").text == "precious"
+        """
+    db.put(key, "precious")
+    (tmp_path / "test_example.py").write_text(textwrap.dedent(source))
+    command = [sys.executable, "-m", "pytest", "-p", "vikdb.testing"]
+    result = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, timeout=2 * PATIENCE)
+    assert result.returncode == 0, result.stdout
+    assert db.get(key).text == "precious"

@@ -76,3 +76,12 @@ def test_a_key_moves_to_a_new_lease_without_a_gap(db, key, monkeypatch):
         first = db.get(key)
         give_up.set()
         eventually(lambda: db.get(key).lease != first.lease)
+
+
+async def test_a_key_is_present_from_start_to_close(db, async_db, key):
+    registrations = [db.register(key + "a", "").start(), await async_db.register(key + "b", "").start()]
+    assert len(list(db.scan(key))) == 2
+    for _ in range(2):
+        registrations[0].close()
+        await registrations[1].close()
+    assert list(db.scan(key)) == []

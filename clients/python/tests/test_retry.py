@@ -1,12 +1,14 @@
 """The rules of `Call`, on a clock that the tests move."""
 
 import json
+import zlib
 
 import pytest
 
 import vikdb
 from vikdb._messages import Request, Response
-from vikdb._retry import Call, Route
+from vikdb._retry import Call
+from vikdb._route import LABEL_COUNT, Route, label
 from vikdb._settings import Endpoint
 
 A, B, C = (Endpoint("http", host, 80) for host in "abc")
@@ -134,3 +136,28 @@ def test_a_node_that_was_silent_until_a_cancellation_is_not_tried_first_again():
     call.begin(0)
     call.abandon(0.5)
     assert start(READ, route).begin(1).endpoint == B
+
+
+def test_a_lack_of_descriptors_is_not_held_against_the_node():
+    route = Route([A, B, C])
+    call = start(READ, route)
+    call.begin(0)
+    call.postpone("too many open files")
+    assert call.pause(0) > 0
+    assert call.begin(0).endpoint == A
+    assert route == Route([A, B, C])
+
+
+@pytest.mark.parametrize("nodes", range(2, 8))
+def test_the_attempts_at_a_proxy_reach_each_of_its_nodes_in_turn(nodes):
+    call = start(READ, Route([A], turn=LABEL_COUNT - 2))
+    reached = set()
+    for _ in range(nodes):
+        # This is how nginx chooses.
+        reached.add((zlib.crc32(call.begin(0).headers["Vik-Route"].encode()) >> 16 & 0x7FFF) % nodes)
+        call.fail("silent", 0, was_sent=True)
+    assert len(reached) == nodes
+
+
+def test_the_labels_are_those_of_the_swift_client():
+    assert [label(number) for number in (0, 1, 419)] == ["71", "381", "726"]

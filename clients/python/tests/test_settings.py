@@ -88,6 +88,7 @@ def test_endpoints_come_from_the_environment_unless_they_are_given(monkeypatch):
         ({"token_file": "/nonexistent"}, "cannot read"),
         ({"token_file": "/dev/zero"}, "too large"),
         ({"ca_file": CERTIFICATES / "client.key"}, "certificates in PEM"),
+        ({"ssl_context": ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT), "ca_file": AUTHORITY}, "either"),
         ({"cert_file": CERTIFICATES / "client.pem"}, "both"),
         (IDENTITY | {"key_file": AUTHORITY}, "certificate and its key"),
     ],
@@ -98,9 +99,10 @@ def test_invalid_options_are_explained_without_the_secret(options, advice):
     assert "hunter2" not in str(caught.value)
 
 
-def test_tls_files_are_not_silently_ignored():
+@pytest.mark.parametrize("options", [{"ca_file": AUTHORITY}, {"ssl_context": ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)}])
+def test_tls_settings_are_not_silently_ignored(options):
     with pytest.raises(ValueError, match="write https://"):
-        vikdb.Client("http://localhost:1", ca_file=AUTHORITY)
+        vikdb.Client("http://localhost:1", **options)
 
 
 @pytest.mark.parametrize("way", WAYS_TO_SAVE)
@@ -133,7 +135,7 @@ def test_a_token_gets_exactly_its_rights(guarded_node):
         pass
     with pytest.raises(vikdb.AccessDenied), db.mirror("mail/"):
         pass
-    with pytest.raises(vikdb.AccessDenied):
+    with pytest.raises(vikdb.AccessDenied, match="needs a token: pass token= or token_file="):
         vikdb.Client(url).get("shop/lock")
 
 
@@ -146,6 +148,8 @@ def test_a_rejected_token_is_read_again_from_its_file(guarded_node, tmp_path):
         db.put("app/a", "b")
     file.write_text(token_command("create", "app", "-allow", "write:app/"))
     assert db.put("app/a", "b") > 0
+    file.write_text(token_command("create", "wider", "-allow", "write:app/,write:more/"))
+    assert db.put("more/a", "b") > 0
 
 
 @pytest.mark.parametrize("way", WAYS_TO_SAVE)
@@ -205,3 +209,47 @@ def test_a_rejected_client_certificate_fails_at_once_and_writes_nothing(secure_n
 def test_http_at_a_tls_node_is_explained(secure_node):
     with pytest.raises(vikdb.Error, match="write https://"):
         vikdb.Client(secure_node.replace("https", "http"), timeout=PATIENCE).get("a")
+
+
+def test_an_ssl_context_replaces_the_files_and_their_variables(secure_node, key, monkeypatch):
+    monkeypatch.setenv("VIKDB_TLS_CA_FILE", "/nonexistent")
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.load_verify_locations(AUTHORITY)
+    context.load_cert_chain(*IDENTITY.values())
+    assert vikdb.Client(secure_node, ssl_context=context, timeout=PATIENCE).increment(key) == 1
+
+
+def test_new_connections_follow_replaced_tls_files_unless_those_are_broken(secure_node, key, tmp_path, caplog):
+    def install(**sources):
+        for name, source in sources.items():
+            os.replace(shutil.copy(source, tmp_path / "new"), tmp_path / name)
+        return {name: tmp_path / name for name in sources}
+
+    outdated = {"cert_file": CERTIFICATES / "expired.pem", "key_file": CERTIFICATES / "node.key"}
+    files = install(ca_file=CERTIFICATES / "other-authority.pem", **outdated)
+    db = vikdb.Client(secure_node, timeout=PATIENCE, **files)
+    with pytest.raises(vikdb.Unavailable, match="certificate verify failed"):
+        db.get(key)
+    install(ca_file=AUTHORITY)
+    with pytest.raises(vikdb.Unavailable, match="cert_file"):
+        db.get(key)
+    install(**IDENTITY)
+    assert db.increment(key) == 1
+    install(cert_file=outdated["cert_file"])
+    db.close()
+    assert db.increment(key) == 2
+    assert "previous contents stay in use" in caplog.text
+
+
+def test_large_values_and_blocks_work_over_tls_under_gevent(secure_node, key, program):
+    source = """
+        from gevent import monkey; monkey.patch_all()
+        import sys, vikdb
+        url, key, ca_file, cert_file, key_file = sys.argv[1:]
+        db = vikdb.Client(url, ca_file=ca_file, cert_file=cert_file, key_file=key_file, timeout=60)
+        with db.mirror(key) as mirror, db.lock(key + "/lock"):
+            db.put(key, bytes(1 << 20))
+            while key not in mirror.snapshot():
+                mirror.wait()
+        """
+    assert program(source, secure_node, key, AUTHORITY, *IDENTITY.values()).finish() == ""

@@ -1,11 +1,15 @@
+import asyncio
+import contextlib
 import itertools
+from collections.abc import AsyncGenerator, Generator
+from concurrent.futures import ThreadPoolExecutor
 from urllib.parse import parse_qs, urlsplit
 
 import pytest
-from support import PATIENCE, Reply, cli, endpoints_from, failure, restore, success
+from support import HANG_UP, PATIENCE, Reply, cli, endpoints_from, eventually, failure, restore, success
 
 import vikdb
-from vikdb import _watch, txn
+from vikdb import _watch_reader, txn
 from vikdb.testing import Cluster
 
 CLUSTER = "0123456789abcdef"
@@ -70,7 +74,7 @@ def test_a_line_without_its_end_is_dropped_and_the_watch_resumes_before_it(fake_
 
 
 def test_a_node_that_stops_sending_progress_is_left(fake_node, monkeypatch):
-    monkeypatch.setattr(_watch, "PROGRESS_SILENCE", 0.2)
+    monkeypatch.setattr(_watch_reader, "PROGRESS_SILENCE", 0.2)
     frozen = fake_node(Reply(200, [CREATED], hangs=True))
     healthy = fake_node(Reply(200, [CREATED, change(6)]))
     assert next(vikdb.Client([frozen.url, healthy.url]).watch("a")).version == 6
@@ -79,7 +83,7 @@ def test_a_node_that_stops_sending_progress_is_left(fake_node, monkeypatch):
 
 @pytest.mark.real_time
 def test_a_node_without_frequent_progress_is_kept_as_long_as_it_answers_probes(fake_node, monkeypatch):
-    monkeypatch.setattr(_watch, "PROGRESS_SILENCE", 2)
+    monkeypatch.setattr(_watch_reader, "PROGRESS_SILENCE", 2)
     older = fake_node(
         failure(400, "bad_request", error='unknown parameter "progress"'),
         Reply(200, [CREATED], hangs=True),
@@ -106,3 +110,79 @@ def test_a_watch_that_has_begun_waits_out_a_proxys_errors(fake_node):
 def test_a_watch_at_another_server_fails(fake_node, reply):
     with pytest.raises(vikdb.Error):
         next(vikdb.Client(fake_node(reply).url, timeout=0.2).watch("a"))
+
+
+def test_a_watch_goes_on_after_its_timeout_and_misses_nothing(db, key):
+    with db.watch(key, timeout=0) as changes:
+        assert isinstance(changes, Generator)
+        with pytest.raises(TimeoutError):
+            next(changes)
+        version = db.put(key, "a")
+        assert eventually(lambda: poll(changes)).version == version
+    assert list(changes) == []
+
+
+def poll(changes):
+    try:
+        return next(changes)
+    except TimeoutError:
+        return None
+
+
+def test_short_timeouts_do_not_keep_a_watch_at_a_frozen_node(fake_node, monkeypatch):
+    monkeypatch.setattr(_watch_reader, "PROGRESS_SILENCE", 0.2)
+    nodes = [fake_node(Reply(200, [CREATED], hangs=True)), fake_node(Reply(200, [CREATED, change(6)]))]
+    changes = vikdb.Client([node.url for node in nodes], timeout=PATIENCE).watch("a", timeout=0.01)
+    assert eventually(lambda: poll(changes)).version == 6
+
+
+async def test_an_async_watch_goes_on_after_a_timeout_or_a_cancellation(async_db, key):
+    async with async_db.watch(key, timeout=0) as changes:
+        assert isinstance(changes, AsyncGenerator)
+        with pytest.raises(TimeoutError):
+            await anext(changes)
+    async with async_db.watch(key, after=await async_db.put(key, "a")) as changes:
+        with pytest.raises(asyncio.TimeoutError):
+            await asyncio.wait_for(anext(changes), 0.1)
+        version = await async_db.put(key, "b")
+        assert (await anext(changes)).version == version
+
+
+@pytest.mark.parametrize("closed", ["watch", "client"])
+@pytest.mark.parametrize("then", [Reply(200, [CREATED], hangs=True), HANG_UP], ids=["idle", "outage"])
+def test_another_thread_can_end_a_watch(fake_node, closed, then):
+    node = fake_node(Reply(200, [CREATED, change(6)]), then)
+    db = vikdb.Client(node.url, timeout=PATIENCE)
+    changes = db.watch("a")
+    with ThreadPoolExecutor() as threads:
+        versions = threads.submit(lambda: [change.version for change in changes])
+        eventually(lambda: len(node.requests) >= 2)
+        (changes if closed == "watch" else db).close()
+        assert versions.result(PATIENCE) == [6]
+
+
+async def test_closing_an_async_client_ends_its_watches(fake_node):
+    node = fake_node(Reply(200, [CREATED], hangs=True))
+    db = vikdb.AsyncClient(node.url, timeout=PATIENCE)
+    waiting = asyncio.ensure_future(anext(db.watch("a"), "ended"))
+    await asyncio.to_thread(eventually, lambda: node.requests)
+    await db.close()
+    assert await waiting == "ended"
+
+
+async def test_a_dropped_watch_leaves_no_task(async_db, key):
+    tasks_before = asyncio.all_tasks()
+    changes = async_db.watch(key, timeout=0)
+    with contextlib.suppress(TimeoutError):
+        await anext(changes)
+    (task,) = asyncio.all_tasks() - tasks_before
+    del changes
+    await asyncio.wait([task], timeout=PATIENCE)
+    assert task.cancelled()
+
+
+def test_a_watch_ends_like_a_generator_when_an_exception_is_thrown_into_it(db, key):
+    changes = db.watch(key)
+    with pytest.raises(ZeroDivisionError):
+        changes.throw(ZeroDivisionError)
+    assert list(changes) == []

@@ -21,6 +21,7 @@ from ._mirror import AsyncMirror, Mirror
 from ._registration import AsyncRegistration, Registration
 from ._snapshot import Snapshot
 from ._types import Change, Entry, Revision
+from ._watch import AsyncWatch, Watch
 
 __version__ = "0.7.0"
 
@@ -31,6 +32,7 @@ __all__ = [
     "AsyncLock",
     "AsyncMirror",
     "AsyncRegistration",
+    "AsyncWatch",
     "Change",
     "Client",
     "ConditionFailed",
@@ -49,5 +51,6 @@ __all__ = [
     "Revision",
     "Snapshot",
     "Unavailable",
+    "Watch",
     "txn",
 ]

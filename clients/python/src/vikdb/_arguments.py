@@ -4,7 +4,7 @@ import base64
 import math
 from datetime import datetime, timedelta, timezone
 from typing import Any
-from urllib.parse import quote, urlencode
+from urllib.parse import quote
 
 Data = str | bytes
 Duration = float | timedelta
@@ -53,8 +53,9 @@ def target(path: str, **parameters: bytes | str | int | None) -> str:
         elif value is True:
             query[name] = "true"
         elif value is not None and value is not False:
-            query[name] = str(value)
-    return f"{path}?{urlencode(query, quote_via=quote)}" if query else path
+            text = str(value)
+            query[name] = text if text.isascii() and text.isalnum() else quote(text, safe="")
+    return path + "?" + "&".join(map("=".join, query.items())) if query else path
 
 
 def with_parameter(path: str, parameter: str) -> str:

@@ -1,22 +1,26 @@
 """The client for asyncio."""
 
+import ssl
 from collections.abc import Iterable
 
 from ._arguments import Data, Duration
+from ._files import FilePath
 from ._lease import AsyncLease, LeaseRecipe
 from ._lock import AsyncLock, LockRecipe
-from ._mirror import AsyncMirror, MirrorRecipe
+from ._mirror import AsyncMirror, MirrorRecipe, OnChange
 from ._operations import Operations
 from ._registration import AsyncRegistration, RegistrationRecipe
 from ._router import Router
-from ._runtime import AsyncioRuntime
-from ._settings import FilePath, Settings, Token
+from ._session import Session
+from ._settings import Settings, Token
+from ._watch import AsyncWatch
 
 
 class AsyncClient(Operations):
     """The twin of `Client` for asyncio, with the same arguments. Share it among the tasks of one loop at a time.
 
-    Up to 64 requests are in flight, and others wait their turn. A cancelled write may still take effect.
+    Up to 64 calls are in flight, and others wait their turn, but renewals never wait for them. A cancelled write may
+    still take effect.
 
     Each `async with` block has a background task. Cancelling all tasks, as the end of `asyncio.run` does, ends its
     renewals and updates, but releases nothing before the block ends. A lock or lease then counts as lost, and its block
@@ -33,9 +37,26 @@ class AsyncClient(Operations):
         ca_file: FilePath | None = None,
         cert_file: FilePath | None = None,
         key_file: FilePath | None = None,
+        ssl_context: ssl.SSLContext | None = None,
     ) -> None:
-        settings = Settings(endpoints, timeout, Token(token, token_file), ca_file, cert_file, key_file)
-        super().__init__(Router(settings, AsyncioRuntime()))
+        settings = Settings(endpoints, timeout, Token(token, token_file), ca_file, cert_file, key_file, ssl_context)
+        self._session = Session(settings, is_blocking=False)
+        super().__init__(self._session.router)
+
+    @property
+    def _router(self) -> Router:
+        return self._session.effective.router
+
+    def watch(
+        self,
+        key: Data | None = None,
+        *,
+        prefix: Data | None = None,
+        after: int | str | None = None,
+        timeout: Duration | None = None,
+    ) -> AsyncWatch:
+        """See `Client.watch`. A wait that is cancelled, as by `asyncio.wait_for`, loses nothing either."""
+        return AsyncWatch(self._session.effective, key, prefix, after, timeout)
 
     def lock(
         self, name: Data, *, ttl: Duration = 30, wait: Duration | None = None, value: Data | None = None
@@ -47,9 +68,9 @@ class AsyncClient(Operations):
         """See `Client.register`."""
         return AsyncRegistration(RegistrationRecipe(self._router, key, value, ttl))
 
-    def mirror(self, prefix: Data) -> AsyncMirror:
-        """See `Client.mirror`."""
-        return AsyncMirror(MirrorRecipe(self._router, prefix))
+    def mirror(self, prefix: Data, *, on_change: OnChange | None = None) -> AsyncMirror:
+        """See `Client.mirror`. An async `on_change` runs as a task, and a plain function on another thread."""
+        return AsyncMirror(MirrorRecipe(self._router, prefix, on_change))
 
     def lease(self, ttl: Duration = 30) -> AsyncLease:
         """See `Client.lease`. A loss also cancels the block."""
@@ -57,7 +78,7 @@ class AsyncClient(Operations):
 
     async def close(self) -> None:
         """See `Client.close`."""
-        self._router.pool.close()
+        self._session.close()
 
     async def __aenter__(self) -> "AsyncClient":
         return self
@@ -66,4 +87,4 @@ class AsyncClient(Operations):
         await self.close()
 
     def __repr__(self) -> str:
-        return f"AsyncClient({[str(endpoint) for endpoint in self._router.settings.endpoints]})"
+        return f"AsyncClient({[str(endpoint) for endpoint in self._session.router.settings.endpoints]})"

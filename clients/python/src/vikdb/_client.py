@@ -1,30 +1,45 @@
 """The synchronous client."""
 
 import functools
+import inspect
+import ssl
 from collections.abc import AsyncGenerator, Callable, Coroutine, Generator, Iterable
-from typing import Any, Concatenate, ParamSpec, TypeVar
+from types import GenericAlias
+from typing import Any, Concatenate, ParamSpec, TypeVar, get_args
 
 from ._arguments import Data, Duration
+from ._files import FilePath
 from ._lease import Lease, LeaseRecipe
 from ._lock import Lock, LockRecipe
-from ._mirror import Mirror, MirrorRecipe
+from ._mirror import Mirror, MirrorRecipe, OnChange
 from ._operations import Operations
 from ._registration import Registration, RegistrationRecipe
 from ._router import Router
-from ._runtime import BlockingRuntime, run_blocking
-from ._settings import FilePath, Settings, Token
+from ._runtime import run_blocking
+from ._session import Session
+from ._settings import Settings, Token
+from ._watch import Watch
 
 P = ParamSpec("P")
 T = TypeVar("T")
 
 
+def _describe(function: Callable[..., object], method: Callable[..., object], result: object) -> None:
+    """Unlike `functools.wraps`, this leaves no link to the method, through which `Mock` would find a coroutine."""
+    functools.update_wrapper(function, method, assigned=("__name__", "__doc__"), updated=())
+    del function.__dict__["__wrapped__"]
+    function.__qualname__ = f"Client.{method.__name__}"
+    function.__annotations__ = method.__annotations__ | {"return": result}
+    function.__dict__["__signature__"] = inspect.signature(method).replace(return_annotation=result)
+
+
 def _blocking(
     method: Callable[Concatenate[Operations, P], Coroutine[Any, Any, T]],
 ) -> Callable[Concatenate["Client", P], T]:
-    @functools.wraps(method)
     def call(self: "Client", /, *args: P.args, **kwargs: P.kwargs) -> T:
-        return run_blocking(method(self._operations, *args, **kwargs))
+        return run_blocking(method(Operations(self._router), *args, **kwargs))
 
+    _describe(call, method, method.__annotations__["return"])
     return call
 
 
@@ -40,18 +55,21 @@ def _blocking_generator(
         finally:
             run_blocking(items.aclose())
 
-    @functools.wraps(method)
     def call(self: "Client", /, *args: P.args, **kwargs: P.kwargs) -> Generator[T, None, None]:
-        return iterate(method(self._operations, *args, **kwargs))
+        return iterate(method(Operations(self._router), *args, **kwargs))
 
+    item = get_args(method.__annotations__["return"])[0]
+    _describe(call, method, GenericAlias(Generator, (item, None, None)))
     return call
 
 
 class Client:
-    """A client for a VikDB cluster. Create one and share it among threads; a forked child may use it too.
+    """A client for a VikDB cluster. Create one and share it among threads or greenlets; a forked child may too.
 
     It connects on first use, follows the leader, and retries at other nodes until `timeout`. A retried write is applied
     only once. Keys and values are str or bytes, and durations are seconds or a timedelta.
+
+    All its locks, leases, registrations and mirrors share one background thread, which runs while any of them is open.
 
     Args:
         endpoints: URLs such as "http://node1:8080". List every node, or one load balancer: no other address is ever
@@ -61,7 +79,8 @@ class Client:
         token_file: A file with the token, which is read again when a node rejects it. By default VIKDB_TOKEN_FILE.
         ca_file: The CAs for https endpoints, in PEM format. By default VIKDB_TLS_CA_FILE, or else the system's.
         cert_file: A client certificate. By default VIKDB_TLS_CERT_FILE.
-        key_file: Its private key. By default VIKDB_TLS_KEY_FILE.
+        key_file: Its private key. By default VIKDB_TLS_KEY_FILE. New connections notice when these files change.
+        ssl_context: Your own TLS settings, instead of those three files and their variables.
     """
 
     def __init__(
@@ -74,13 +93,18 @@ class Client:
         ca_file: FilePath | None = None,
         cert_file: FilePath | None = None,
         key_file: FilePath | None = None,
+        ssl_context: ssl.SSLContext | None = None,
     ) -> None:
-        settings = Settings(endpoints, timeout, Token(token, token_file), ca_file, cert_file, key_file)
-        self._router = Router(settings, BlockingRuntime())
-        self._operations = Operations(self._router)
+        settings = Settings(endpoints, timeout, Token(token, token_file), ca_file, cert_file, key_file, ssl_context)
+        self._session = Session(settings, is_blocking=True)
+
+    @property
+    def _router(self) -> Router:
+        return self._session.effective.router
 
     get = _blocking(Operations.get)
     put = _blocking(Operations.put)
+    update = _blocking(Operations.update)
     delete = _blocking(Operations.delete)
     delete_prefix = _blocking(Operations.delete_prefix)
     increment = _blocking(Operations.increment)
@@ -88,18 +112,39 @@ class Client:
     transaction = _blocking(Operations.transaction)
     scan = _blocking_generator(Operations.scan)
     history = _blocking_generator(Operations.history)
-    watch = _blocking_generator(Operations.watch)
     grant_lease = _blocking(Operations.grant_lease)
     renew_lease = _blocking(Operations.renew_lease)
     revoke_lease = _blocking(Operations.revoke_lease)
     lease_keys = _blocking(Operations.lease_keys)
 
-    def lock(self, name: Data, *, ttl: Duration = 30, wait: Duration | None = None, value: Data | None = None) -> Lock:
-        """A cluster-wide lock for a `with` block, the same that `vikdb lock` takes. It is also an election.
+    def watch(
+        self,
+        key: Data | None = None,
+        *,
+        prefix: Data | None = None,
+        after: int | str | None = None,
+        timeout: Duration | None = None,
+    ) -> Watch:
+        """Yields every change to a key, or to the keys with a prefix, once and in order, until it is closed.
 
-        Waiters get it in order of arrival. It is not reentrant. Work only while `held` is true; after a loss, leaving
-        the block raises LockLost. A process can be paused right after it has checked, so guard writes with the
-        condition `txn.version(name, "==", lock.fence)`, or with a resource that rejects older fences.
+        It waits out any outage, and logs a warning if that lasts. Raises Gone if the cluster no longer has the next
+        change, or was restored. `mirror` recovers from both.
+
+        Args:
+            after: The version of a recent write, or the `position` of a change. By default the watch begins when you
+                ask for its first change.
+            timeout: Raise TimeoutError after waiting this long for a change. You can then go on, and miss nothing.
+                Until a node has accepted the watch, the client's own timeout applies instead.
+        """
+        return Watch(self._session.effective, key, prefix, after, timeout)
+
+    def lock(self, name: Data, *, ttl: Duration = 30, wait: Duration | None = None, value: Data | None = None) -> Lock:
+        """A cluster-wide lock for a `with` block, or for `acquire` and `release`. `vikdb lock` takes the same.
+
+        Waiters get it in order of arrival; those of one client join that queue one at a time. It is not reentrant. It
+        is also an election. Work only while `held` is true; after a loss, leaving the block raises LockLost. A process
+        can be paused right after it has checked, so guard writes with the condition
+        `txn.version(name, "==", lock.fence)`, or with a resource that rejects older fences.
 
         If someone deletes or changes the key, `held` usually turns false at once. With a frozen follower, even behind
         a load balancer, it takes a tenth of the ttl, plus a twentieth for each read that goes to that node. A holder
@@ -112,31 +157,41 @@ class Client:
                 responded to this client, the wait outlasts outages. A request under way at its end may add `timeout`.
             value: The key's value, such as the leader's address. By default the host name and process id.
         """
-        return Lock(LockRecipe(self._router, name, ttl, wait, value))
+        session = self._session.effective
+        return Lock(LockRecipe(session.block_router, name, ttl, wait, value), session.background)
 
     def register(self, key: Data, value: Data, *, ttl: Duration = 30) -> Registration:
-        """Keeps a key present during a `with` block, and for at most `ttl` after this process dies.
+        """Keeps a key present during a `with` block, or from `start` to `close`.
 
-        The key is stored again if it is deleted or its lease is lost, but not when someone else overwrites it.
-        The token must allow reading and writing it. If it loses a right later, the client warns and keeps trying.
+        If this process dies, the key stays for at most `ttl`. It is stored again if it is deleted or its lease is lost,
+        but not when someone else overwrites it. The token must allow reading and writing it. If it loses a right later,
+        the client warns and keeps trying.
         """
-        return Registration(RegistrationRecipe(self._router, key, value, ttl))
+        session = self._session.effective
+        return Registration(RegistrationRecipe(session.block_router, key, value, ttl), session.background)
 
-    def mirror(self, prefix: Data) -> Mirror:
-        """A local copy of the keys with a prefix, which stays up to date during a `with` block.
+    def mirror(self, prefix: Data, *, on_change: OnChange | None = None) -> Mirror:
+        """A local copy of the keys with a prefix, which is up to date in a `with` block, or from `start` to `close`.
 
         Entering waits for the first complete state. After that it resumes after any failure, even a restore of the
-        cluster; meanwhile it keeps the last state, and its `age` grows.
+        cluster; meanwhile it keeps the last state, its `age` grows, and it logs a warning if that lasts.
+
+        Args:
+            on_change: Called with the first snapshot before the mirror opens, and after each change on a thread of its
+                own. If it is slow, it skips to the newest state. Only the first call's exception is raised;
+                later ones are logged.
         """
-        return Mirror(MirrorRecipe(self._router, prefix))
+        session = self._session.effective
+        return Mirror(MirrorRecipe(session.block_router, prefix, on_change), session.background)
 
     def lease(self, ttl: Duration = 30) -> Lease:
         """A lease that is renewed during a `with` block, and revoked at its end. After a loss that raises LeaseLost."""
-        return Lease(LeaseRecipe(self._router, ttl))
+        session = self._session.effective
+        return Lease(LeaseRecipe(session.block_router, ttl), session.background)
 
     def close(self) -> None:
-        """Closes the idle connections. Blocks and watches close their own."""
-        self._router.pool.close()
+        """Ends the watches, and closes idle connections. Locks, leases, registrations and mirrors stay open."""
+        self._session.close()
 
     def __enter__(self) -> "Client":
         return self
@@ -145,4 +200,4 @@ class Client:
         self.close()
 
     def __repr__(self) -> str:
-        return f"Client({[str(endpoint) for endpoint in self._router.settings.endpoints]})"
+        return f"Client({[str(endpoint) for endpoint in self._session.router.settings.endpoints]})"

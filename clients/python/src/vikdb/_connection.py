@@ -5,26 +5,26 @@ import errno
 import os
 import socket
 import ssl
-import threading
 import weakref
 from collections.abc import Callable
-from concurrent.futures import Future
 from dataclasses import dataclass
 from typing import Any, TypeVar
 
 import h11
 
-from ._runtime import Runtime, now
+from ._clock import now
+from ._resolver import Address, Resolver
+from ._runtime import Runtime
 from ._settings import Endpoint
 
 T = TypeVar("T")
-Address = tuple[socket.AddressFamily, socket.SocketKind, int, str, Any]
 
 # The limit for a response, and for one line of a watch.
 MAX_BODY_BYTES = 256 << 20
 # Less than the minute after which a node closes an idle connection, which could coincide with a request.
 MAX_IDLE_TIME = 30
 PIECE_BYTES = 64 << 10
+END_OF_MESSAGE = h11.EndOfMessage()
 
 
 @dataclass
@@ -44,6 +44,10 @@ def rejects_certificate(error: OSError) -> bool:
     return "_ALERT_" in reason and ("CERTIFICATE" in reason or "UNKNOWN_CA" in reason)
 
 
+def lacks_descriptors(error: OSError) -> bool:
+    return error.errno in (errno.EMFILE, errno.ENFILE) and not isinstance(error, ssl.SSLError)
+
+
 def _finalize_last(sock: socket.socket, owner: object) -> None:
     """Lets a forgotten pool close the socket before the socket's own finalizer warns that it is open.
 
@@ -58,16 +62,18 @@ class Connection:
     def __init__(self, endpoint: Endpoint, sock: socket.socket, runtime: Runtime) -> None:
         self.endpoint = endpoint
         self._socket = sock
-        self._runtime = runtime
+        # Each user of a pooled connection sets its own.
+        self.runtime = runtime
         self._http = h11.Connection(h11.CLIENT)
         self._process = os.getpid()
         self._idle_since = now()
 
     @classmethod
-    async def open(cls, endpoint: Endpoint, tls: ssl.SSLContext | None, runtime: Runtime, limit: Limit) -> "Connection":
-        deadline = limit.next_deadline()
-        addresses = await _resolve(endpoint, runtime, deadline)
-        connection = cls(endpoint, await _connect_to_any(addresses, runtime, deadline), runtime)
+    async def open(
+        cls, endpoint: Endpoint, tls: ssl.SSLContext | None, resolver: Resolver, runtime: Runtime, limit: Limit
+    ) -> "Connection":
+        addresses = await resolver.resolve(endpoint, runtime, limit.next_deadline())
+        connection = cls(endpoint, await _connect_to_any(addresses, runtime, limit.next_deadline()), runtime)
         try:
             if tls:
                 secure = tls.wrap_socket(
@@ -86,12 +92,13 @@ class Connection:
         fields += [(name.encode(), value.encode()) for name, value in headers.items()]
         if body:
             fields += [(b"Content-Type", b"application/json"), (b"Content-Length", b"%d" % len(body))]
-        events = (h11.Request(method=method, target=target, headers=fields), h11.Data(body), h11.EndOfMessage())
+        head = h11.Request(method=method, target=target, headers=fields)
+        events = (head, h11.Data(body), END_OF_MESSAGE) if body else (head, END_OF_MESSAGE)
         rest = memoryview(b"".join(self._http.send(event) or b"" for event in events))
         try:
             while rest:
                 piece = rest[:PIECE_BYTES]
-                count = await self._when_ready(limit.next_deadline(), self._socket.send, piece, writing=True)
+                count = await self._when_ready(limit.next_deadline(), self._send_some, piece, writing=True)
                 rest = rest[count:]
         except OSError:
             self._raise_pending_alert()
@@ -142,9 +149,20 @@ class Connection:
         # Without a shutdown, which after a fork would end the connection for the other process too.
         self._socket.close()
 
+    def _send_some(self, data: memoryview) -> int:
+        if count := self._socket.send(data):
+            return count
+        # gevent's TLS socket reports a full buffer like this.
+        raise BlockingIOError
+
+    def _check_process(self) -> None:
+        if self._process != os.getpid():
+            raise ConnectionError("the connection belongs to the parent process")
+
     def _raise_pending_alert(self) -> None:
         """A node that closes the connection during a long request may have said why."""
         try:
+            self._check_process()
             self._socket.recv(1)
         except OSError as error:
             if rejects_certificate(error):
@@ -153,13 +171,12 @@ class Connection:
     async def _next_event(self, limit: Limit) -> object:
         try:
             while (event := self._http.next_event()) is h11.NEED_DATA:
-                if self._process != os.getpid():
-                    raise ConnectionError("the connection belongs to the parent process")
+                self._check_process()
                 if now() >= limit.deadline:
                     raise TimeoutError("no response in time")
                 deadline = limit.next_deadline()
                 # Waiting first lets other tasks run, even if the node always has more to send.
-                await self._runtime.wait(self._socket, deadline - now())
+                await self.runtime.wait(self._socket, deadline - now())
                 self._http.receive_data(await self._when_ready(deadline, self._socket.recv, PIECE_BYTES))
         except h11.RemoteProtocolError:
             if self._http.trailing_data[1]:
@@ -169,6 +186,8 @@ class Connection:
 
     async def _when_ready(self, deadline: float, action: Callable[..., T], *arguments: Any, writing: bool = False) -> T:
         while True:
+            # A watch or a greenlet can be in the middle of a wait when the process forks.
+            self._check_process()
             try:
                 return action(*arguments)
             except BlockingIOError:
@@ -177,34 +196,7 @@ class Connection:
                 needs_room = isinstance(error, ssl.SSLWantWriteError)
             if now() >= deadline:
                 raise TimeoutError("no response in time")
-            await self._runtime.wait(self._socket, deadline - now(), writing=needs_room)
-
-
-async def _resolve(endpoint: Endpoint, runtime: Runtime, deadline: float) -> list[Address]:
-    def look_up(flags: int) -> list[Address]:
-        return list(socket.getaddrinfo(endpoint.host.encode(), endpoint.port, type=socket.SOCK_STREAM, flags=flags))
-
-    with contextlib.suppress(socket.gaierror):
-        return look_up(socket.AI_NUMERICHOST)
-
-    # The resolver has no timeout, so it gets a thread that can be left behind.
-    result: Future[list[Address]] = Future()
-    reader, writer = socket.socketpair()
-
-    def work() -> None:
-        try:
-            result.set_result(look_up(0))
-        except OSError as error:
-            result.set_exception(error)
-        with writer, contextlib.suppress(OSError):
-            writer.shutdown(socket.SHUT_WR)
-
-    with reader:
-        threading.Thread(target=work, name="vikdb resolver", daemon=True).start()
-        await runtime.wait(reader, deadline - now())
-    if not result.done():
-        raise TimeoutError("the name was not resolved in time")
-    return result.result()
+            await self.runtime.wait(self._socket, deadline - now(), writing=needs_room)
 
 
 async def _connect_to_any(addresses: list[Address], runtime: Runtime, deadline: float) -> socket.socket:

@@ -36,7 +36,8 @@ class ConditionFailed(Error):
     """The condition of a write did not hold.
 
     Attributes:
-        current_version: The key's version; None if it did not exist.
+        current_version: The key's version; None if it did not exist. Beware that `if_version=None` means no condition:
+            retry with `if_version=error.current_version or 0`, or use `update`.
         current_lease: The key's lease, if it had one.
     """
 
@@ -71,13 +72,13 @@ class LockHeld(Error):
 
 
 class LeaseLost(Error):
-    """The lease of a `with` block was lost before the block ended."""
+    """A lease was lost before its block ended, or before `release`."""
 
     code = "lease_lost"
 
 
 class LockLost(LeaseLost):
-    """The lock of a `with` block was lost before the block ended."""
+    """A lock was lost before its block ended, or before `release`."""
 
     code = "lock_lost"
 

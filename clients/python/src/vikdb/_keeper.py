@@ -2,12 +2,13 @@
 
 import asyncio
 
+from ._clock import now
 from ._errors import AccessDenied, Error, LeaseLost, LeaseNotFound, Unavailable
 from ._log import logger
 from ._operations import Operations
 from ._retry import Backoff
 from ._router import Router
-from ._runtime import now
+from ._turnstile import Lane
 
 # Fractions of the time to live, counted from when the last successful renewal was sent.
 RENEWAL_DUE = 1 / 3
@@ -33,10 +34,12 @@ class LeaseKeeper:
         self._has_expired = False
 
     @classmethod
-    async def grant(cls, router: Router, ttl: float) -> "LeaseKeeper":
+    async def grant(cls, router: Router, ttl: float, timeout: float | None = None) -> "LeaseKeeper":
+        # The grant leaves a connection in the reserve, for the renewals and the revocation.
+        router = router.branch(uses_reserve=True)
         deadline = now() + router.timeout
         while (sent := now()) < deadline:
-            lease = await Operations(router).grant_lease(ttl)
+            lease = await Operations(router.branch(timeout=timeout)).grant_lease(ttl)
             # A grant that had to wait for an election may have used up most of its time.
             if now() - sent <= ttl / 2:
                 return cls(router, lease, ttl, sent)
@@ -67,9 +70,11 @@ class LeaseKeeper:
             await self._renew()
 
     async def revoke(self) -> None:
-        router = self._router.branch(timeout=REVOCATION_TIME, max_silence=REVOCATION_TIME / 4)
+        router = self._router.without_lane().branch(timeout=REVOCATION_TIME, max_silence=REVOCATION_TIME / 4)
         try:
-            await Operations(router).revoke_lease(self.id)
+            # Its time counts only from its turn, because many blocks may end at once.
+            with await self._router.take_place(Lane.RELEASES):
+                await Operations(router).revoke_lease(self.id)
         except Error as error:
             logger.warning("could not revoke lease %d, so its keys stay until it expires: %s", self.id, error)
 
@@ -80,7 +85,7 @@ class LeaseKeeper:
         reason = "in time"
         deadline = self._time_at(GIVE_UP)
         while (sent := now()) < deadline:
-            router = self._router.branch(timeout=deadline - sent, max_silence=max_silence)
+            router = self._router.branch(timeout=deadline - sent, max_silence=max_silence, lane=Lane.RENEWALS)
             try:
                 await Operations(router).renew_lease(self.id)
             except LeaseNotFound:

@@ -6,10 +6,15 @@ import threading
 from typing import Any, TypeVar
 
 from ._arguments import Duration, ttl_seconds
+from ._background import Background
 from ._errors import LeaseLost
 from ._keeper import LeaseKeeper
 from ._recipe import Host, Recipe, TaskHost, ThreadHost, guarded_exit
 from ._router import Router
+from ._threads import Event
+
+# The message of the CancelledError with which a loss ends a block.
+LOSS = "vikdb: the block's lease was lost"
 
 
 class LeaseRecipe(Recipe):
@@ -30,8 +35,8 @@ class LeaseRecipe(Recipe):
         self.mark_ready()
         await keeper.keep_alive()
 
-    async def grant(self) -> LeaseKeeper:
-        self.keeper = await LeaseKeeper.grant(self.router, self.ttl)
+    async def grant(self, timeout: float | None = None) -> LeaseKeeper:
+        self.keeper = await LeaseKeeper.grant(self.router, self.ttl, timeout)
         return self.keeper
 
     async def clean_up(self) -> None:
@@ -58,7 +63,13 @@ class Holder(Host[R]):
 
     @property
     def _is_lost(self) -> bool:
-        return not self.held and not self._recipe.is_inherited
+        """Whether it ended although nobody released it."""
+        recipe = self._recipe
+        return recipe.is_ready and not (recipe.is_held or recipe.is_released or recipe.is_inherited)
+
+    def _check_acquired(self) -> None:
+        if not self._recipe.is_claimed:
+            raise RuntimeError("call acquire() before release()")
 
     def _raise_failure(self) -> None:
         # It was acquired, but lost before the block could begin.
@@ -68,19 +79,29 @@ class Holder(Host[R]):
 
 
 class BlockingHolder(Holder[R], ThreadHost[R]):
-    def __init__(self, recipe: R) -> None:
-        super().__init__(recipe)
-        self.lost = threading.Event()
+    def __init__(self, recipe: R, background: Background) -> None:
+        super().__init__(recipe, background)
+        self.lost: threading.Event = Event()
         """Set at a loss. If renewals fail, that is a fifth of the ttl before the lease can expire."""
 
-    def __enter__(self: "B") -> "B":
+    def acquire(self: "B") -> "B":
+        """Takes it without a `with` block, and returns it. It is held until `release`, which any thread may call."""
         self._start()
         return self
+
+    def release(self) -> None:
+        """Gives it up. Raises LockLost, or for a lease LeaseLost, if it was lost before. A second call does nothing."""
+        self._check_acquired()
+        self.__exit__(None, None, None)
+
+    def __enter__(self: "B") -> "B":
+        return self.acquire()
 
     @guarded_exit
     def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
         try:
             is_lost = self._is_lost
+            self._recipe.is_released = True
         finally:
             self._stop()
         if is_lost:
@@ -99,11 +120,22 @@ class AsyncHolder(Holder[R], TaskHost[R]):
     def __init__(self, recipe: R) -> None:
         super().__init__(recipe)
         self.lost = asyncio.Event()
-        """Set at a loss, which also cancels the block."""
+        """Set at a loss, which also cancels an `async with` block."""
         self._block: asyncio.Task[object] | None = None
         self._has_cancelled_block = False
         # A task may take a lock while it cleans up after a cancellation.
         self._earlier_cancellations = 0
+        self._cancellations_before_loss = 0
+
+    async def acquire(self: "A") -> "A":
+        """Takes it without a block, and returns it. A loss then cancels nothing: check `held`, or wait for `lost`."""
+        await self._start()
+        return self
+
+    async def release(self) -> None:
+        """Gives it up. Raises LockLost, or for a lease LeaseLost, if it was lost before. A second call does nothing."""
+        self._check_acquired()
+        await self._leave(None, is_own_cancellation=False)
 
     async def __aenter__(self: "A") -> "A":
         await self._start()
@@ -113,21 +145,27 @@ class AsyncHolder(Holder[R], TaskHost[R]):
         return self
 
     async def __aexit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
+        await self._leave(error, self._withdraw_cancellation(error) and isinstance(error, asyncio.CancelledError))
+
+    async def _leave(self, error: BaseException | None, is_own_cancellation: bool) -> None:
         is_lost = self._is_lost
         self._recipe.is_released = True
-        is_own_cancellation = self._withdraw_cancellation() and isinstance(error, asyncio.CancelledError)
         await self._stop()
         if is_lost:
             self.lost.set()
-            if is_own_cancellation or isinstance(error, Exception | None):
-                raise self._recipe.loss()
+        if is_own_cancellation or is_lost and isinstance(error, Exception | None):
+            raise self._recipe.loss()
 
-    def _withdraw_cancellation(self) -> bool:
+    def _withdraw_cancellation(self, error: BaseException | None) -> bool:
         """Returns whether the block was cancelled by the loss alone. Python 3.10 cannot tell if it was by more."""
         block = self._block
         self._block = None
         if sys.version_info >= (3, 11) and block and self._has_cancelled_block:
-            return block.uncancel() <= self._earlier_cancellations
+            others = block.uncancel()
+            # Before 3.13, a TaskGroup whose task has failed leaves the count raised, although nothing is pending.
+            if sys.version_info < (3, 13) and _stems_from_loss_alone(error):
+                return others <= self._cancellations_before_loss
+            return others <= self._earlier_cancellations
         return self._has_cancelled_block
 
     def _notify(self) -> None:
@@ -142,7 +180,18 @@ class AsyncHolder(Holder[R], TaskHost[R]):
 
     def _cancel_block(self) -> None:
         if self._block:
-            self._has_cancelled_block = self._block.cancel()
+            if sys.version_info >= (3, 11):
+                self._cancellations_before_loss = self._block.cancelling()
+            self._has_cancelled_block = self._block.cancel(LOSS)
+
+
+def _stems_from_loss_alone(error: BaseException | None) -> bool:
+    """False if the loss has interrupted the clean-up after someone else's cancellation."""
+    chain: list[BaseException] = []
+    while error is not None and error not in chain:
+        chain.append(error)
+        error = error.__context__
+    return {str(link) for link in chain if isinstance(link, asyncio.CancelledError)} == {LOSS}
 
 
 B = TypeVar("B", bound="BlockingHolder[Any]")
@@ -154,7 +203,7 @@ class _LeaseView(Host[LeaseRecipe]):
     def id(self) -> int:
         """Pass it as `lease=` to attach a key."""
         if self._recipe.keeper is None:
-            raise RuntimeError("a lease has no id until its `with` block is entered")
+            raise RuntimeError("a lease has no id until its `with` block is entered, or it is acquired")
         return self._recipe.keeper.id
 
 

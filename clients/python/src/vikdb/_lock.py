@@ -8,6 +8,7 @@ from collections.abc import Coroutine
 from typing import Any
 
 from ._arguments import Data, Duration, key_bytes, key_text, seconds, to_bytes
+from ._clock import now
 from ._errors import Error, LeaseLost, LeaseNotFound, LockHeld, LockLost, Unavailable, is_temporary
 from ._keeper import LeaseKeeper
 from ._lease import AsyncHolder, BlockingHolder, LeaseRecipe
@@ -17,8 +18,14 @@ from ._monitor import confirm_until_change, wait_for_change
 from ._recipe import Host
 from ._retry import Backoff
 from ._router import Router
-from ._runtime import now, race
+from ._runtime import race
+from ._turnstile import Turnstile
 from ._types import Entry
+
+# The long polls begin only after this, so that a lock that is held briefly opens no connection.
+POLL_DELAY = 0.05
+# The least time to give a cluster that has never responded.
+MIN_CONTACT_TIME = 0.01
 
 
 class LockRecipe(LeaseRecipe):
@@ -31,13 +38,48 @@ class LockRecipe(LeaseRecipe):
         self._value = self._identity if value is None else to_bytes(value, "the value")
         self._deadline = math.inf
         self._warning = WarnOnce(f"still waiting for the lock {key_text(self._key)!r} after an error")
+        # Set while this is the one task of its client that competes for the lock.
+        self._local_lock: Turnstile | None = None
 
     async def run(self) -> None:
-        self._deadline = now() + self._wait
+        began = now()
+        self._deadline = began + self._wait
+        try:
+            await self._wait_locally()
+            await self._compete(contact_deadline=began + self.router.timeout)
+        except Exception:
+            self._leave_local_queue()
+            raise
+
+    async def clean_up(self) -> None:
+        try:
+            await super().clean_up()
+        finally:
+            self._leave_local_queue()
+
+    async def _wait_locally(self) -> None:
+        """Tasks of one client join the cluster's queue one at a time, so those that wait here cost nothing.
+
+        This only saves work. The key alone excludes holders, so the last try at the deadline can do without it.
+        """
+        local_lock = self.router.asyncio.local_lock(self._key)
+        if await local_lock.enter(self._deadline):
+            self._local_lock = local_lock
+        elif holder := await self.db.get(self._key):
+            raise LockHeld(f"someone else holds the lock {holder.key!r}")
+
+    def _leave_local_queue(self) -> None:
+        if self._local_lock:
+            self._local_lock.leave()
+        self._local_lock = None
+
+    async def _compete(self, contact_deadline: float) -> None:
         backoff = Backoff()
         while True:
+            # With wrong endpoints, the tasks in the local queue must not each take the whole timeout in turn.
+            timeout = None if self.router.contact.is_made else max(contact_deadline - now(), MIN_CONTACT_TIME)
             try:
-                keeper = await self.grant()
+                keeper = await self.grant(timeout)
                 await race(keeper.keep_alive(), self._hold(keeper))
             except (LeaseLost, LeaseNotFound):
                 if self.is_ready:
@@ -63,8 +105,12 @@ class LockRecipe(LeaseRecipe):
         self.fence = entry.version
         self.mark_ready()
         # The poll is prompt, and the reads set a limit if it goes to a frozen node.
-        await race(wait_for_change(self.router, entry), confirm_until_change(self.router, entry, self.ttl))
+        await race(self._poll(entry), confirm_until_change(self.router, entry, self.ttl))
         raise LeaseLost("its key was changed or deleted")
+
+    async def _poll(self, entry: Entry) -> Entry | None:
+        await asyncio.sleep(POLL_DELAY)
+        return await wait_for_change(self.router, entry, read_interval=math.inf)
 
     async def _acquire(self, lease: int) -> Entry:
         queue = LockQueue(self.router, self._key, lease, self._identity)
@@ -104,9 +150,7 @@ class LockRecipe(LeaseRecipe):
         """Whether to keep waiting after this error."""
         if not is_temporary(error) or self._is_late or not self.router.contact.is_made:
             return False
-        # An outage needs no action from this client, but a full disk or a broken proxy may go unnoticed.
-        if not isinstance(error, Unavailable):
-            self._warning.warn(error)
+        self._warning.warn(error)
         return True
 
 
@@ -115,7 +159,7 @@ class _LockView(Host[LockRecipe]):
     def fence(self) -> int:
         """The fencing token, which grows from each holder to the next. It is the version of the lock's key."""
         if self._recipe.fence is None:
-            raise RuntimeError("a lock has no fence until its `with` block is entered")
+            raise RuntimeError("a lock has no fence until its `with` block is entered, or it is acquired")
         return self._recipe.fence
 
 

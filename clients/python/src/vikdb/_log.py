@@ -12,10 +12,12 @@ class WarnOnce:
         self._problem = problem
         self._has_warned = False
 
-    def warn(self, cause: Exception) -> None:
+    def warn(self, cause: object) -> None:
         if not self._has_warned:
             logger.warning("%s: %s", self._problem, cause)
         self._has_warned = True
 
     def reset(self) -> None:
+        if self._has_warned:
+            logger.info("resolved: %s", self._problem)
         self._has_warned = False

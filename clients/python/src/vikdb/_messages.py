@@ -18,7 +18,11 @@ _ERROR_TYPES: dict[str, type[_errors.Error]] = {
 }
 
 # A node words its advice for those who write requests themselves.
-_ADVICE = {r"write @[0-9]+$": "pass a datetime", r"add initial=true$": "use a mirror"}
+_ADVICE = {
+    r"write @[0-9]+$": "pass a datetime",
+    r"add initial=true$": "use a mirror",
+    r'send "Authorization: Bearer .*': "pass token= or token_file= to the client, or set VIKDB_TOKEN",
+}
 
 
 @dataclass
@@ -30,6 +34,7 @@ class Request:
         poll_time: How long the node is asked to hold the request.
         reads_past: Whether another node may still have what one has discarded.
         is_stream: Whether the body of a successful response has no end.
+        turn: That of an earlier response, whose node a proxy should take again.
     """
 
     method: str
@@ -41,6 +46,7 @@ class Request:
     poll_time: float = 0
     reads_past: bool = False
     is_stream: bool = False
+    turn: int | None = None
 
     def __post_init__(self) -> None:
         if len(self.body) > MAX_REQUEST_BYTES:
@@ -60,7 +66,10 @@ class Response:
 
     Attributes:
         fields: Its JSON; empty unless a node sent it.
+        turn: That of the attempt that got it.
     """
+
+    turn: int = 0
 
     def __init__(self, status: int, headers: dict[str, str], body: bytes = b"") -> None:
         self.status = status

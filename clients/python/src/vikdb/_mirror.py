@@ -2,32 +2,44 @@
 
 import asyncio
 import contextlib
+import functools
+import inspect
+import threading
+from collections.abc import Callable
 
 from ._arguments import Data, Duration, key_text, seconds, to_bytes
+from ._background import Background
+from ._clock import now
 from ._errors import Error
-from ._log import WarnOnce
+from ._log import WarnOnce, logger
 from ._recipe import Host, Recipe, TaskHost, ThreadHost, guarded_exit
 from ._retry import Backoff
 from ._router import Router
-from ._runtime import now
 from ._snapshot import Snapshot, updated
+from ._threads import Event
 from ._types import Entry, parse_entry
-from ._watch import WatchReader
+from ._watch_reader import WatchReader
+
+OnChange = Callable[[Snapshot], object]
 
 
 class MirrorRecipe(Recipe):
-    def __init__(self, router: Router, prefix: Data) -> None:
+    def __init__(self, router: Router, prefix: Data, on_change: OnChange | None) -> None:
         super().__init__(router)
+        if on_change is not None and not callable(on_change):
+            raise TypeError(f"on_change must be a function that takes a snapshot, not {type(on_change).__name__}")
+        self.on_change = on_change
         self.state = Snapshot()
         self.confirmed_at = 0.0
         self.is_closed = False
         self._prefix = to_bytes(prefix, "prefix")
-        self._warning = WarnOnce(f"the mirror of {key_text(self._prefix)!r} is falling behind")
+        self.name = f"the mirror of {key_text(self._prefix)!r}"
+        self._warning = WarnOnce(f"{self.name} is falling behind")
 
     async def run(self) -> None:
         backoff = Backoff()
         while True:
-            reader = WatchReader(self.router, {"prefix": self._prefix}, position=None, wants_state=True)
+            reader = WatchReader(self.router, {"prefix": self._prefix}, None, self._warning, wants_state=True)
             try:
                 with contextlib.closing(reader):
                     await self._follow(reader)
@@ -63,7 +75,6 @@ class MirrorRecipe(Recipe):
     def _confirm(self, state: Snapshot) -> None:
         self.state = state
         self.confirmed_at = now()
-        self._warning.reset()
         self.mark_ready()
 
 
@@ -90,7 +101,7 @@ class _MirrorView(Host[MirrorRecipe]):
         if self._recipe.is_inherited:
             raise RuntimeError("a mirror is not updated after a fork: open one in this process")
         if not self._recipe.is_ready or self._recipe.is_closed:
-            raise RuntimeError("a mirror can be used only inside its `with` block")
+            raise RuntimeError("a mirror can be used only inside its `with` block, or between start() and close()")
 
     def _baseline(self, since: Snapshot | None) -> Snapshot:
         self._check_open()
@@ -98,8 +109,15 @@ class _MirrorView(Host[MirrorRecipe]):
             raise TypeError(f"since must be a snapshot, not {type(since).__name__}")
         return self._last_awaited if since is None else since
 
+    @property
+    def _is_over(self) -> bool:
+        return self._recipe.is_closed or self._recipe.failure is not None or self._recipe.is_inherited
+
     def _has_news(self, baseline: Snapshot) -> bool:
-        return self._recipe.state is not baseline or self._recipe.is_closed or self._recipe.failure is not None
+        return self._recipe.state is not baseline or self._is_over
+
+    def _log_callback_error(self) -> None:
+        logger.exception("on_change of %s has failed, and is called again at the next change", self._recipe.name)
 
     def _take_news(self, baseline: Snapshot) -> bool:
         self._last_awaited = self.snapshot()
@@ -109,14 +127,59 @@ class _MirrorView(Host[MirrorRecipe]):
 class Mirror(_MirrorView, ThreadHost[MirrorRecipe]):
     """See `Client.mirror`."""
 
-    def __enter__(self) -> "Mirror":
+    def __init__(self, recipe: MirrorRecipe, background: Background) -> None:
+        if inspect.iscoroutinefunction(recipe.on_change):
+            raise TypeError("on_change is an async function, which only AsyncClient can call")
+        super().__init__(recipe, background)
+        self._caller: threading.Thread | None = None
+        self._caller_has_ended = Event()
+
+    def start(self) -> "Mirror":
+        """Opens it without a `with` block: waits for the first state, and follows it until `close`. Returns it."""
         self._start()
         self._last_awaited = self._recipe.state
+        if on_change := self._recipe.on_change:
+            state = self._last_awaited
+            try:
+                on_change(state)
+                # Under gevent this is a greenlet, so the callback can use whatever the application does.
+                caller = threading.Thread(
+                    target=self._call, args=[on_change, state], name="vikdb on_change", daemon=True
+                )
+                caller.start()
+                self._caller = caller
+            except BaseException:
+                self._stop()
+                raise
         return self
+
+    def close(self) -> None:
+        """Ends the updates, and waits for a running `on_change`. Any thread may call it, also more than once."""
+        self._stop()
+        if self._caller not in (None, threading.current_thread()) and self._can_wait:
+            self._caller_has_ended.wait()
+
+    def __enter__(self) -> "Mirror":
+        return self.start()
 
     @guarded_exit
     def __exit__(self, *exception: object) -> None:
-        self._stop()
+        self.close()
+
+    def _call(self, on_change: OnChange, state: Snapshot) -> None:
+        self._caller = threading.current_thread()
+        try:
+            while True:
+                self._waiters.wait_until(functools.partial(self._has_news, state))
+                if self._is_over:
+                    return
+                state = self._recipe.state
+                try:
+                    on_change(state)
+                except Exception:
+                    self._log_callback_error()
+        finally:
+            self._caller_has_ended.set()
 
     def wait(self, timeout: Duration | None = None, *, since: Snapshot | None = None) -> bool:
         """Waits for a change. Returns False if there was none within the timeout.
@@ -125,20 +188,62 @@ class Mirror(_MirrorView, ThreadHost[MirrorRecipe]):
         pass the snapshot that it last handled as `since`.
         """
         baseline = self._baseline(since)
-        self._wait_until(lambda: self._has_news(baseline), None if timeout is None else seconds(timeout, "timeout"))
+        limit = None if timeout is None else seconds(timeout, "timeout")
+        self._waiters.wait_until(lambda: self._has_news(baseline), limit)
         return self._take_news(baseline)
+
+
+async def _call_once(on_change: OnChange, state: Snapshot) -> None:
+    # A plain function may block, which on the loop would hold up the renewals.
+    result = on_change(state) if inspect.iscoroutinefunction(on_change) else await asyncio.to_thread(on_change, state)
+    if inspect.isawaitable(result):
+        await result
 
 
 class AsyncMirror(_MirrorView, TaskHost[MirrorRecipe]):
     """See `AsyncClient.mirror`."""
 
-    async def __aenter__(self) -> "AsyncMirror":
+    _caller: "asyncio.Task[None] | None" = None
+
+    async def start(self) -> "AsyncMirror":
+        """See `Mirror.start`."""
         await self._start()
         self._last_awaited = self._recipe.state
+        if on_change := self._recipe.on_change:
+            state = self._last_awaited
+            try:
+                await _call_once(on_change, state)
+            except BaseException:
+                await self._stop()
+                raise
+            self._caller = self._spawn(self._call(on_change, state))
         return self
 
-    async def __aexit__(self, *exception: object) -> None:
+    async def close(self) -> None:
+        """Ends the updates, and cancels a running `on_change`. It may be called more than once."""
+        caller = None if self._caller is asyncio.current_task() or self._recipe.is_inherited else self._caller
+        if caller:
+            caller.cancel()
         await self._stop()
+        if caller:
+            await asyncio.wait([caller])
+
+    async def __aenter__(self) -> "AsyncMirror":
+        return await self.start()
+
+    async def __aexit__(self, *exception: object) -> None:
+        await self.close()
+
+    async def _call(self, on_change: OnChange, state: Snapshot) -> None:
+        while True:
+            await self._wait_until(functools.partial(self._has_news, state), None)
+            if self._is_over:
+                return
+            state = self._recipe.state
+            try:
+                await _call_once(on_change, state)
+            except Exception:
+                self._log_callback_error()
 
     async def wait(self, timeout: Duration | None = None, *, since: Snapshot | None = None) -> bool:
         """See `Mirror.wait`."""

@@ -5,13 +5,16 @@ import contextlib
 from typing import NoReturn
 
 from ._arguments import key_path, target
+from ._clock import now
 from ._errors import Error, KeyNotFound, LeaseLost, is_temporary
 from ._keeper import GIVE_UP
 from ._messages import Request
 from ._operations import Operations
 from ._retry import Backoff
+from ._route import Route
 from ._router import Router
-from ._runtime import now, race
+from ._runtime import race
+from ._turnstile import Lane
 from ._types import Entry, parse_entry
 
 POLL_SECONDS = 5
@@ -21,18 +24,36 @@ MAX_REJECTIONS = 4
 # Fractions of a lock's time to live. A read that is repeated once still ends within a fifth of it.
 READ_INTERVAL = 1 / 10
 READ_SILENCE = 1 / 20
+MAX_CONCURRENT_READS = 4
 
 
-async def wait_for_change(router: Router, entry: Entry) -> Entry | None:
+async def wait_for_change(router: Router, entry: Entry, read_interval: float = 1) -> Entry | None:
     """Returns the key's new state, or None if it was deleted. It waits out outages, but raises a lasting denial.
 
     A frozen node looks the same as a key that does not change. So two polls run at once, each among its own half of
-    the endpoints.
+    the endpoints. While the client polls as many keys as it may, this one is read every `read_interval` instead.
     """
-    endpoints = router.route.endpoints_in_turn
-    halves = [half for half in (endpoints[::2], endpoints[1::2]) if half]
-    timeout = POLL_SECONDS + router.max_silence
-    return await race(*(_poll(router.branch(endpoints=half, timeout=timeout), entry) for half in halves))
+    polls = router.asyncio.lane(Lane.POLLS)
+    while not await polls.enter(now() + read_interval):
+        try:
+            current = await Operations(router).get(entry.key)
+        except Error as error:
+            if _is_denial(error):
+                raise
+        else:
+            if current is None or current.version != entry.version:
+                return current
+    with polls:
+        endpoints = router.route.endpoints_in_turn
+        halves = [half for half in (endpoints[::2], endpoints[1::2]) if half]
+        routes = [Route(half, turn=router.route.turn + index) for index, half in enumerate(halves)]
+        router = router.without_lane().branch(timeout=POLL_SECONDS + router.max_silence)
+        return await race(*(_poll(router.branch(route=route), entry) for route in routes))
+
+
+def _is_denial(error: Error) -> bool:
+    # An invalid token is left to the renewals, which wait for its file to change for as long as they can.
+    return not is_temporary(error) and error.code != "unauthorized"
 
 
 async def _poll(router: Router, entry: Entry) -> Entry | None:
@@ -46,8 +67,7 @@ async def _poll(router: Router, entry: Entry) -> Entry | None:
         except KeyNotFound:
             return None
         except Error as error:
-            # An invalid token is left to the renewals, which wait for its file to change for as long as they can.
-            if not is_temporary(error) and error.code != "unauthorized":
+            if _is_denial(error):
                 rejections += 1
             if rejections == MAX_REJECTIONS:
                 raise
@@ -66,8 +86,7 @@ async def confirm_until_change(router: Router, entry: Entry, ttl: float) -> Entr
 
     Raises LeaseLost if no read succeeds for as long as a lease may go without a renewal.
     """
-    # A read that is merely slow moves on too, which must not send the client's other calls to a frozen node.
-    reader = router.branch(endpoints=router.route.endpoints_in_turn)
+    reader = router.without_lane().branch(route=router.check_route, uses_reserve=True)
     confirmed_at = now()
 
     async def confirm() -> Entry | None:
@@ -76,7 +95,8 @@ async def confirm_until_change(router: Router, entry: Entry, ttl: float) -> Entr
             await asyncio.sleep(READ_INTERVAL * ttl)
             sent = now()
             with contextlib.suppress(Error):
-                current = await _read_from_any(reader, entry.key, READ_SILENCE * ttl)
+                with await router.take_place(Lane.CHECKS):
+                    current = await _read_from_any(reader, entry.key, READ_SILENCE * ttl, MAX_CONCURRENT_READS)
                 if current is None or current.version != entry.version:
                     return current
                 confirmed_at = sent
@@ -89,12 +109,14 @@ async def confirm_until_change(router: Router, entry: Entry, ttl: float) -> Entr
     return await race(confirm(), give_up())
 
 
-async def _read_from_any(router: Router, key: str, silence: float) -> Entry | None:
+async def _read_from_any(router: Router, key: str, silence: float, count: int) -> Entry | None:
     """Adds another read after each silence. The earlier ones continue, because their nodes may only be slow."""
+    position, turn = router.route.position, router.route.turn
 
     async def read_elsewhere() -> Entry | None:
         await asyncio.sleep(silence)
-        router.route.move_past(router.route.position)
-        return await _read_from_any(router, key, silence)
+        router.route.move_past(position, turn)
+        return await _read_from_any(router, key, silence, count - 1)
 
-    return await race(Operations(router).get(key), read_elsewhere())
+    read = Operations(router).get(key)
+    return await (read if count == 1 else race(read, read_elsewhere()))

@@ -1,21 +1,30 @@
 """The operations of both clients. `AsyncClient` inherits them, and `Client` runs them on the caller's thread."""
 
 import contextlib
-from collections.abc import AsyncGenerator, Iterable
+import inspect
+import random
+from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable
+from typing import cast
 
 from . import _arguments as arguments
 from . import txn
 from ._arguments import Data, Duration, Json, Point
-from ._errors import Error, Gone, KeyNotFound, LeaseNotFound, Unavailable
+from ._clock import now
+from ._errors import ConditionFailed, Error, Gone, KeyNotFound, LeaseNotFound, Unavailable
 from ._messages import Request, encode
+from ._retry import Backoff
 from ._router import Router
-from ._types import Change, Entry, Revision, parse_entry, parse_key, parse_revision
-from ._watch import WatchReader, parse_position
+from ._runtime import AsyncioRuntime
+from ._types import Entry, Revision, parse_entry, parse_key, parse_revision
 
 
 class Operations:
     def __init__(self, router: Router) -> None:
-        self._router = router
+        self._own_router = router
+
+    @property
+    def _router(self) -> Router:
+        return self._own_router
 
     async def get(self, key: Data, *, at: Point | None = None, stale: bool = False) -> Entry | None:
         """Reads a key. Returns None if it does not exist.
@@ -51,7 +60,8 @@ class Operations:
             ttl: Delete the key after this time.
             lease: Delete the key when the lease with this id ends.
             keep_ttl: Keep the key's current expiry, which a put otherwise clears.
-            if_version: Raise ConditionFailed unless the key has this version. A missing key has version 0.
+            if_version: Raise ConditionFailed unless the key has this version. A missing key has version 0. None
+                means no condition, so do not pass on a `current_version` without `or 0`; or use `update`.
             if_exists: Raise ConditionFailed unless the key exists (True) or is missing (False).
             idempotency_key: Apply the write once, even if another call or process repeats it with this key.
         """
@@ -61,6 +71,35 @@ class Operations:
         headers = arguments.precondition(if_version, if_exists)
         request = Request("PUT", path, body, headers, is_write=True, idempotency_key=idempotency_key)
         return int((await self._send(request))["version"])
+
+    async def update(self, key: Data, function: Callable[[Entry | None], Data | Awaitable[Data]]) -> Entry:
+        """Replaces a key's value with `function(entry)`, without overwriting anyone else's write. Returns the result.
+
+        The entry is None if the key is missing. If someone else writes first, the function is called again, so it must
+        have no side effects. After `timeout` of such conflicts, this raises ConditionFailed. The key keeps its TTL or
+        lease. With `AsyncClient`, the function may be async.
+        """
+        name = arguments.key_text(arguments.key_bytes(key))
+        if not callable(function):
+            raise TypeError(f"function must take an entry and return a value, but is {type(function).__name__}")
+        router = self._router
+        deadline = now() + router.timeout
+        backoff = Backoff()
+        while True:
+            entry = await self.get(name)
+            result = function(entry)
+            if inspect.isawaitable(result) and isinstance(router.runtime, AsyncioRuntime):
+                result = await result
+            value = arguments.to_bytes(cast(Data, result), "the function's result")
+            try:
+                version = await self.put(name, value, if_version=entry.version if entry else 0, keep_ttl=bool(entry))
+            except ConditionFailed as error:
+                if error.outcome == "unknown" or now() >= deadline:
+                    raise
+                # Writers that collided must not all return together.
+                await router.runtime.sleep(random.uniform(0, backoff.next()) / 4)
+            else:
+                return Entry(name, value, version, entry.lease if entry else None)
 
     async def delete(
         self,
@@ -190,22 +229,14 @@ class Operations:
             at: Only the changes up to this version or time.
         """
         keys = arguments.key_or_prefix(key, prefix)
-        path = arguments.target("/history", since=arguments.point(since, "since"), at=arguments.point(at, "at"), **keys)
+        path = arguments.target(
+            "/history",
+            since=arguments.point(since, "since"),
+            at=arguments.point(at, "at"),
+            consistency=_consistency(stale=False),
+            **keys,
+        )
         return self._history(path, wants_longest=since is None)
-
-    def watch(
-        self, key: Data | None = None, *, prefix: Data | None = None, after: int | str | None = None
-    ) -> AsyncGenerator[Change, None]:
-        """Yields every change to a key, or to the keys with a prefix, once and in order. It waits out any outage.
-
-        Raises Gone if the cluster no longer has the next change, or was restored. `mirror` recovers from both.
-
-        Args:
-            after: The version of a recent write, or the `position` of a change. By default the watch begins when you
-                ask for its first change.
-        """
-        keys = arguments.key_or_prefix(key, prefix)
-        return self._watch(WatchReader(self._router, keys, parse_position(after), wants_state=False))
 
     async def grant_lease(self, ttl: Duration) -> int:
         """Creates a lease that you renew yourself, and returns its id. `lease` renews one for you."""
@@ -232,14 +263,18 @@ class Operations:
 
     async def _scan(self, path: str, limit: int | None, reads_past: bool) -> AsyncGenerator[Entry, None]:
         count = 0
+        turn = None
         while path:
-            page = await self._send(Request("GET", path, reads_past=reads_past))
+            response = await self._router.send(Request("GET", path, reads_past=reads_past, turn=turn))
+            page = response.fields
             for item in page["items"]:
                 yield parse_entry(item)
                 count += 1
                 if count == limit:
                     return
             path = page.get("next_path", "")
+            # Only the node that has pinned a snapshot can continue it.
+            turn = response.turn if "&pin=" in path else None
 
     async def _history(self, path: str, wants_longest: bool) -> AsyncGenerator[Revision, None]:
         page = await self._send(Request("GET", path, reads_past=True))
@@ -251,14 +286,6 @@ class Operations:
             if "next_path" not in page:
                 return
             page = await self._send(Request("GET", page["next_path"], reads_past=True))
-
-    async def _watch(self, reader: WatchReader) -> AsyncGenerator[Change, None]:
-        with contextlib.closing(reader):
-            while True:
-                line = await reader.next_line()
-                if line["type"] == "change":
-                    for change in reader.changes_of(line):
-                        yield change
 
     async def _longest_history(self, path: str, page: Json) -> Json:
         """The first page from the node whose history goes back furthest. The others reject a request for as much."""

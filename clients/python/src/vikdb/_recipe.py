@@ -1,35 +1,36 @@
 """Work that continues in the background during a `with` block, and the two places where it can run.
 
-A recipe is written once, for asyncio. `AsyncClient` runs it as a task, and `Client` on a thread with a loop of its own.
+A recipe is written once, for asyncio. `AsyncClient` runs it as a task of the caller's loop, and `Client` as one on its
+background thread.
 """
 
 import asyncio
 import contextlib
 import functools
 import os
-import queue
-import selectors
 import sys
-import threading
 import weakref
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Coroutine
 from typing import Any, Generic, TypeVar, cast
 
+from ._background import Background, LoopThread
 from ._errors import Error
 from ._operations import Operations
 from ._router import Router
-from ._runtime import AsyncioRuntime, now, race
+from ._runtime import race
+from ._threads import Waiters
+from ._turnstile import Lane
 
 # A frozen node delays each step of a recipe by this much.
 STEP_SILENCE = 1.0
 
 
 class Recipe(ABC):
-    """It has connections of its own, so that a busy client does not delay a renewal."""
+    """Its block lasts from `__enter__`, `start` or `acquire` until `__exit__`, `close` or `release`."""
 
-    def __init__(self, client_router: Router) -> None:
-        self.router = client_router.branch(max_silence=STEP_SILENCE, runtime=AsyncioRuntime())
+    def __init__(self, router: Router) -> None:
+        self.router = router.branch(max_silence=STEP_SILENCE, lane=Lane.STEPS)
         self.db = Operations(self.router)
         self.is_ready = False
         self.failure: Exception | None = None
@@ -54,10 +55,16 @@ class Recipe(ABC):
         self.notify()
 
     def claim(self, notify: Callable[[], None]) -> None:
-        if self._process is not None:
-            raise RuntimeError("this object was already entered: ask the client for a new one for each `with` block")
+        if self.is_claimed:
+            raise RuntimeError("this object was already entered, and works only once: ask the client for a new one")
+        if self.router.settings.diverting_sandbox:
+            raise RuntimeError("this object would reach a real cluster: create it in the test that uses vikdb_cluster")
         self._process = os.getpid()
         self.notify = notify
+
+    @property
+    def is_claimed(self) -> bool:
+        return self._process is not None
 
     @property
     def is_inherited(self) -> bool:
@@ -72,10 +79,9 @@ class Recipe(ABC):
 
     async def finish(self, worker: "asyncio.Task[None]") -> None:
         """Only the end of the block leads here. Whatever happens to the worker, it releases nothing."""
-        with contextlib.closing(self.router.pool):
-            worker.cancel()
-            await asyncio.wait([worker])
-            await self.clean_up()
+        worker.cancel()
+        await asyncio.wait([worker])
+        await self.clean_up()
         self.notify()
 
 
@@ -105,7 +111,7 @@ class _GuardedExit:
         # Python may drop a bound method before it calls it, but not a partial.
         bound = functools.partial(self._method, host)
         # A later lookup, such as a debugger's, is not that of the `with` statement.
-        if host._thread.ident is None:
+        if not host._recipe.is_claimed:
             host._exit_guard = weakref.ref(bound, lambda _: host._request_stop())
         return bound
 
@@ -113,29 +119,32 @@ class _GuardedExit:
 def guarded_exit(method: F) -> F:
     """Makes an `__exit__` stop its `ThreadHost` even if Ctrl-C arrives before its first line, where no `try` can help.
 
-    A `with` statement keeps the method from before the block until after it, so the thread stops when that is dropped.
+    A `with` statement keeps the method from before the block until after it, so the work stops when that is dropped.
     """
     return cast(F, _GuardedExit(method))
 
 
 class ThreadHost(Host[R]):
-    def __init__(self, recipe: R) -> None:
+    def __init__(self, recipe: R, background: Background) -> None:
         super().__init__(recipe)
-        # Not a Condition, which Ctrl-C can leave locked, so that the thread would hang at its next notification.
-        self._waiters: set[queue.SimpleQueue[None]] = set()
-        self._stop_requested = asyncio.Event()
-        self._thread = threading.Thread(target=self._work, name="vikdb", daemon=True)
+        self._background = background
+        self._waiters = Waiters()
+        self._thread: LoopThread | None = None
+        # Each side sets one of these and then reads the other, so either the work never begins or it is told to stop.
+        self._is_stopping = False
         self._loop: asyncio.AbstractEventLoop | None = None
+        self._stop_requested = asyncio.Event()
+        self._has_ended = False
         self._exit_guard: object = None
 
     def _start(self) -> None:
         self._recipe.claim(self._notify)
-        # With epoll, a forked child that closes its copy of the loop would unregister the parent's sockets.
-        self._loop = asyncio.SelectorEventLoop(selectors.PollSelector())
         try:
-            self._thread.start()
-            self._wait_until(self._has_started, None)
+            self._thread = self._background.submit(self)
+            self._waiters.wait_until(lambda: self._has_started() or self._has_ended or self._recipe.is_inherited)
             self._raise_failure()
+            if self._is_stopping or self._recipe.is_inherited:
+                raise Error("it was closed, or the process has forked, before it had started", code="cancelled")
         except BaseException:
             self._stop()
             raise
@@ -143,10 +152,15 @@ class ThreadHost(Host[R]):
     def _stop(self) -> None:
         self._request_stop()
         self._exit_guard = None
-        if self._can_reach_thread and self._thread.is_alive():
-            self._thread.join()
+        if self._loop and self._can_wait:
+            self._waiters.wait_until(lambda: self._has_ended or self._recipe.is_inherited)
+            if self._thread:
+                self._thread.join_if_over()
 
     def _request_stop(self) -> None:
+        if not self._recipe.is_claimed:
+            return
+        self._is_stopping = True
         if self._loop and self._can_reach_thread:
             # The loop is closed if the thread has already ended.
             with contextlib.suppress(RuntimeError):
@@ -157,38 +171,32 @@ class ThreadHost(Host[R]):
         """A forked child has no such thread, and an interpreter that is shutting down no longer runs it."""
         return not self._recipe.is_inherited and not sys.is_finalizing()
 
-    def _work(self) -> None:
-        assert self._loop
-        try:
-            with contextlib.closing(self._loop), contextlib.closing(self._serve()) as serving:
-                self._loop.run_until_complete(serving)
-        except BaseException as error:
-            failure = RuntimeError(
-                f"the thread of this block has died of {error!r}. It needs a real thread for its asyncio loop: "
-                "with gevent or eventlet, do not patch threading"
-            )
-            failure.__cause__ = error
-            self._recipe.fail(failure)
+    @property
+    def _can_wait(self) -> bool:
+        """The garbage collector can end a forgotten block on the background thread, which must not wait for itself."""
+        with contextlib.suppress(RuntimeError):
+            if asyncio.get_running_loop() is self._loop:
+                return False
+        return self._can_reach_thread
 
     async def _serve(self) -> None:
+        self._loop = asyncio.get_running_loop()
+        if self._is_stopping:
+            return
         worker = asyncio.create_task(self._recipe.work())
         await self._stop_requested.wait()
         await self._recipe.finish(worker)
 
-    def _notify(self) -> None:
-        for waiter in self._waiters.copy():
-            waiter.put(None)
+    def _end(self, error: BaseException | None) -> None:
+        if error:
+            failure = RuntimeError(f"the client's background work has died of {error!r}: it needs a real thread")
+            failure.__cause__ = error
+            self._recipe.fail(failure)
+        self._has_ended = True
+        self._notify()
 
-    def _wait_until(self, condition: Callable[[], bool], timeout: float | None) -> None:
-        deadline = None if timeout is None else now() + timeout
-        waiter = queue.SimpleQueue[None]()
-        try:
-            self._waiters.add(waiter)
-            with contextlib.suppress(queue.Empty):
-                while not condition():
-                    waiter.get(timeout=None if deadline is None else max(deadline - now(), 0))
-        finally:
-            self._waiters.discard(waiter)
+    def _notify(self) -> None:
+        self._waiters.notify()
 
 
 class TaskHost(Host[R]):
@@ -205,14 +213,16 @@ class TaskHost(Host[R]):
         self._worker = self._spawn(self._recipe.work())
         self._worker.add_done_callback(self._check_worker)
         try:
-            await self._wait_until(self._has_started, None)
+            await self._wait_until(lambda: self._has_started() or self._is_stopping, None)
             self._raise_failure()
+            if self._is_stopping:
+                raise Error("it was closed before it had started", code="cancelled")
         except BaseException:
             await self._stop()
             raise
 
     async def _stop(self) -> None:
-        if self._recipe.is_inherited:
+        if self._recipe.is_inherited or not self._recipe.is_claimed or self._is_stopping:
             return
         self._is_stopping = True
         try:

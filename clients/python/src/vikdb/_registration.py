@@ -47,7 +47,7 @@ class RegistrationRecipe(LeaseRecipe):
                 self.mark_ready()
                 entry: Entry | None = Entry(self._key, self._value, version)
                 while entry:
-                    entry = await wait_for_change(self.router, entry)
+                    entry = await wait_for_change(self.router, entry, read_interval=self.ttl / 10)
                 backoff = Backoff()
             except Error as error:
                 if not self.is_ready or isinstance(error, LeaseNotFound):
@@ -77,6 +77,15 @@ class RegistrationRecipe(LeaseRecipe):
 class Registration(ThreadHost[RegistrationRecipe]):
     """See `Client.register`."""
 
+    def start(self) -> "Registration":
+        """Stores the key without a `with` block, and keeps it until `close`. Returns this object."""
+        self._start()
+        return self
+
+    def close(self) -> None:
+        """Removes the key, unless someone else has overwritten it. Any thread may call it, also more than once."""
+        self._stop()
+
     def __enter__(self) -> None:
         self._start()
 
@@ -87,6 +96,15 @@ class Registration(ThreadHost[RegistrationRecipe]):
 
 class AsyncRegistration(TaskHost[RegistrationRecipe]):
     """See `AsyncClient.register`."""
+
+    async def start(self) -> "AsyncRegistration":
+        """See `Registration.start`."""
+        await self._start()
+        return self
+
+    async def close(self) -> None:
+        """See `Registration.close`."""
+        await self._stop()
 
     async def __aenter__(self) -> None:
         await self._start()

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from ._arguments import with_parameter
 from ._errors import Error, Unavailable
 from ._messages import Request, Response
+from ._route import Route
 from ._settings import Endpoint
 
 MAX_SILENCE = 3.0
@@ -30,27 +31,6 @@ class Backoff:
 
 
 @dataclass
-class Route:
-    """What a client has learned about where to send requests.
-
-    Attributes:
-        position: The endpoint to try first.
-        forward_until: Until then followers are asked to forward writes, because their redirects were of no use.
-    """
-
-    endpoints: list[Endpoint]
-    position: int = 0
-    forward_until: float = 0
-
-    @property
-    def endpoints_in_turn(self) -> list[Endpoint]:
-        return self.endpoints[self.position :] + self.endpoints[: self.position]
-
-    def move_past(self, position: int) -> None:
-        self.position = (position + 1) % len(self.endpoints)
-
-
-@dataclass
 class Attempt:
     """One exchange with one node, which may be silent for `silence` seconds at a time."""
 
@@ -58,13 +38,14 @@ class Attempt:
     target: str
     headers: dict[str, str]
     silence: float
+    turn: int
 
 
 class Call:
     """The attempts at one request. Endpoints are tried in turn, with a pause after each round.
 
-    Report the end of each attempt to `accept`, `fail` or `abandon`, then wait for `pause`. The first two raise the
-    request's error when there is no point in another attempt, and `begin` does when there is no time for one.
+    Report the end of each attempt to `accept`, `fail`, `postpone` or `abandon`, then wait for `pause`. The first two
+    raise the request's error when there is no point in another attempt, and `begin` does when there is no time for one.
     """
 
     def __init__(self, request: Request, route: Route, now: float, timeout: float, max_silence: float) -> None:
@@ -72,6 +53,7 @@ class Call:
         self._request = request
         self._route = route
         self._position = route.position
+        self._turn = route.turn if request.turn is None else request.turn
         self._silence = min(max_silence, max(timeout / 4, MIN_SILENCE))
         self._idempotency_key = request.idempotency_key or (secrets.token_hex(16) if request.writes_keys else None)
         self._began = now
@@ -92,7 +74,7 @@ class Call:
             raise self._final_error()
         self._began = now
         target = self._request.target
-        headers = dict(self._request.headers)
+        headers = self._request.headers | self._route.headers(self._turn)
         silence = self._silence + self._request.poll_time
         if self._request.writes_keys:
             # A single endpoint may be a load balancer.
@@ -100,7 +82,9 @@ class Call:
             target = with_parameter(target, "forward=true" if self._is_forwarded else "forward=false")
             if self._idempotency_key:
                 headers["Idempotency-Key"] = self._idempotency_key
-        return Attempt(self._endpoint, target, headers, silence if self._can_repeat else self.deadline - now)
+        if not self._can_repeat:
+            silence = self.deadline - now
+        return Attempt(self._endpoint, target, headers, silence, self._turn)
 
     def accept(self, response: Response, now: float) -> bool:
         """Returns whether the request has succeeded."""
@@ -123,7 +107,7 @@ class Call:
             self._move_on()
         else:
             if response.status >= 500:
-                self._route.move_past(self._position)
+                self._route.move_past(self._position, self._turn)
             if is_open or self._may_be_applied and not response.is_verdict:
                 error.outcome = "unknown"
             raise error
@@ -142,10 +126,17 @@ class Call:
         if was_sent and not self._can_repeat:
             raise self._final_error()
 
-    def abandon(self, now: float) -> None:
-        """The caller was cancelled or interrupted during the attempt."""
-        if now - self._began >= SUSPICIOUS_SILENCE + self._request.poll_time:
-            self._route.move_past(self._position)
+    def postpone(self, reason: str) -> None:
+        """This process could not make the attempt, which says nothing about the node."""
+        self._reason = reason
+        self._owes_pause = True
+
+    def abandon(self, now: float) -> bool:
+        """The caller was cancelled or interrupted during the attempt. Returns whether the node may be frozen."""
+        is_suspect = now - self._began >= SUSPICIOUS_SILENCE + self._request.poll_time
+        if is_suspect:
+            self._route.move_past(self._position, self._turn)
+        return is_suspect
 
     def pause(self, now: float) -> float:
         if not self._owes_pause:
@@ -183,8 +174,9 @@ class Call:
         self._tried.add(self._position)
         if is_hopeless:
             self._hopeless.add(self._position)
-        self._route.move_past(self._position)
+        self._route.move_past(self._position, self._turn)
         self._position = (self._position + 1) % count
+        self._turn += 1
         self._failures += 1
         self._owes_pause = self._failures % count == 0
         # A watch that gives up loses its place, so it waits for the nodes that are down. Other reads do not.

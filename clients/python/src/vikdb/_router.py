@@ -2,55 +2,20 @@
 
 import copy
 import ssl
-from collections import deque
 from dataclasses import dataclass
 
-from ._connection import Connection, Limit, rejects_certificate
+from ._clock import now
+from ._connection import Connection, Limit, lacks_descriptors, rejects_certificate
+from ._errors import Unavailable
 from ._log import logger
 from ._messages import Request, Response
-from ._retry import MAX_SILENCE, Attempt, Call, Route
-from ._runtime import MAX_CONCURRENT_REQUESTS, Runtime, now
+from ._pool import Pool
+from ._resolver import Resolver
+from ._retry import MAX_SILENCE, Attempt, Call
+from ._route import Route
+from ._runtime import AsyncioRuntime, Runtime
 from ._settings import Endpoint, Settings
-
-
-class Pool:
-    """Idle connections. One in use is not in here, so an interrupted request has nothing to give back.
-
-    It has no mutex, which a fork could leave locked: the operations of a deque are atomic.
-    """
-
-    def __init__(self, endpoints: list[Endpoint]) -> None:
-        self._idle = {endpoint: deque[Connection]() for endpoint in endpoints}
-
-    def take(self, endpoint: Endpoint) -> Connection | None:
-        while connection := self._pop(endpoint):
-            if connection.is_usable:
-                return connection
-            connection.close()
-        return None
-
-    def give_back(self, connection: Connection) -> None:
-        idle = self._idle[connection.endpoint]
-        if connection.finish() and len(idle) < MAX_CONCURRENT_REQUESTS:
-            idle.append(connection)
-        else:
-            connection.close()
-
-    def close(self) -> None:
-        for endpoint in self._idle:
-            while connection := self._pop(endpoint):
-                connection.close()
-
-    def __del__(self) -> None:
-        # Ctrl-C may have interrupted `__init__`.
-        if hasattr(self, "_idle"):
-            self.close()
-
-    def _pop(self, endpoint: Endpoint) -> Connection | None:
-        try:
-            return self._idle[endpoint].pop()
-        except IndexError:
-            return None
+from ._turnstile import Lane, Turnstile
 
 
 @dataclass
@@ -69,51 +34,96 @@ class Stream(Response):
 
 
 class Router:
-    """Sends requests to whichever node can serve them. Threads, or the tasks of one loop, may share it."""
+    """Sends requests to whichever node can serve them. Threads, or the tasks of one loop, may share it.
+
+    Attributes:
+        check_route: That of holders' reads. Those move on when they are merely slow, which must not send the client's
+            other calls to a frozen node.
+    """
 
     def __init__(self, settings: Settings, runtime: Runtime) -> None:
         self.settings = settings
         self.runtime = runtime
         self.route = Route(settings.endpoints)
-        self.pool = Pool(settings.endpoints)
+        self.check_route = Route(settings.endpoints)
         self.timeout = settings.timeout
         self.max_silence = MAX_SILENCE
         self.contact = Contact()
+        self._resolver = Resolver(settings.endpoints)
+        self._pool = Pool(settings.endpoints)
+        # For what keeps or ends a lease. Nothing else takes these, so they are there when descriptors have run out.
+        self._reserve = Pool(settings.endpoints)
+        self._uses_reserve = False
+        # None if nothing limits the requests but the number of threads, or a place that the caller holds.
+        self._lane = Lane.CALLS if isinstance(runtime, AsyncioRuntime) else None
 
     def branch(
         self,
         *,
-        endpoints: list[Endpoint] | None = None,
+        route: Route | None = None,
         timeout: float | None = None,
         max_silence: float | None = None,
         runtime: Runtime | None = None,
+        lane: Lane | None = None,
+        uses_reserve: bool = False,
     ) -> "Router":
-        """A router that differs in these respects.
-
-        It shares the route unless it has its own endpoints, and the connections unless it has its own runtime.
-        """
+        """A router that differs in these respects, and shares all else."""
         router = copy.copy(self)
+        router.route = route or self.route
         router.timeout = timeout or self.timeout
         router.max_silence = max_silence or self.max_silence
-        if endpoints:
-            router.route = Route(endpoints)
-        if runtime:
-            router.runtime = runtime
-            router.pool = Pool(self.settings.endpoints)
+        router.runtime = runtime or self.runtime
+        router._lane = lane or self._lane
+        router._uses_reserve = uses_reserve or self._uses_reserve
         return router
 
-    async def open_stream(self, request: Request) -> Connection:
-        """Returns a connection at the start of the body. The caller must close it."""
+    def for_another_thread(self) -> "Router":
+        """A router for a loop on another thread. It has its own connections, because gevent's belong to one thread."""
+        router = self.branch(runtime=AsyncioRuntime())
+        router._pool = Pool(self.settings.endpoints)
+        router._reserve = Pool(self.settings.endpoints)
+        return router
+
+    @property
+    def asyncio(self) -> AsyncioRuntime:
+        assert isinstance(self.runtime, AsyncioRuntime)
+        return self.runtime
+
+    def without_lane(self) -> "Router":
+        """For a caller that holds a place for all its requests."""
+        router = copy.copy(self)
+        router._lane = None
+        return router
+
+    async def take_place(self, lane: Lane) -> Turnstile:
+        """Waits for at most `timeout`. The caller must leave the turnstile."""
+        turnstile = self.asyncio.lane(lane)
+        if not await turnstile.enter(now() + self.timeout):
+            raise Unavailable("timed out behind this client's other requests, before the request was sent")
+        return turnstile
+
+    def close(self) -> None:
+        self._pool.close()
+        self._reserve.close()
+
+    def distrust(self, endpoint: Endpoint) -> None:
+        """After a failure. Behind a load balancer, idle connections may lead to the same node, but a new one won't."""
+        self._pool.discard(endpoint)
+        self._reserve.discard(endpoint)
+
+    async def open_stream(self, request: Request) -> Stream:
+        """Its connection is at the start of the body. The caller must close that."""
         response = await self.send(request)
         assert isinstance(response, Stream)
-        return response.connection
+        return response
 
-    async def is_ready(self, endpoint: Endpoint, timeout: float) -> bool:
-        """Whether this node responds, and is in touch with a leader."""
-        attempt = Attempt(endpoint, "/readyz?allow_full_disk=true", {}, timeout)
+    async def is_ready(self, stream: Stream, timeout: float) -> bool:
+        """Whether the node of this stream responds, and is in touch with a leader."""
+        headers = self.route.headers(stream.turn)
+        attempt = Attempt(stream.connection.endpoint, "/readyz?allow_full_disk=true", headers, timeout, stream.turn)
         limit = Limit(timeout, now() + timeout)
         try:
-            connection = await self._connect(endpoint, limit)
+            connection = await self._connect(attempt.endpoint, limit)
             response = await self._exchange(connection, Request("GET", attempt.target), attempt, limit)
         except OSError:
             return False
@@ -121,42 +131,80 @@ class Router:
 
     async def send(self, request: Request) -> Response:
         """Returns a successful response, or raises an Error."""
-        call = Call(request, self.route, now(), self.timeout, self.max_silence)
-        may_replace_token = True
-        # Those ahead in the queue have earlier deadlines, so this wait ends in time.
-        async with self.runtime.request_slot():
+        began = now()
+        turnstile = await self.take_place(self._lane) if self._lane else None
+        try:
+            # The route is read only now, because those ahead may have found a failed node.
+            call = Call(request, self.route, began, self.timeout, self.max_silence)
+            may_replace_token = True
             while True:
                 if pause := call.pause(now()):
                     await self.runtime.sleep(pause)
-                attempt = call.begin(now())
-                if token := self.settings.token.text:
-                    attempt.headers["Authorization"] = "Bearer " + token
-                limit = Limit(attempt.silence, call.deadline)
-                connection = None
-                try:
-                    connection = await self._connect(attempt.endpoint, limit)
-                    response = await self._exchange(connection, request, attempt, limit)
-                except OSError as error:
-                    logger.debug("a request to %s failed: %s", attempt.endpoint, error)
-                    if rejects_certificate(error):
-                        reason = f"the client certificate is missing or rejected: check cert_file ({error})"
-                        call.fail(reason, now(), was_sent=False, is_hopeless=True)
-                    else:
-                        is_untrusted = isinstance(error, ssl.SSLCertVerificationError)
-                        call.fail(str(error), now(), was_sent=connection is not None, is_hopeless=is_untrusted)
+                token = self.settings.token.text
+                response = await self._attempt(call, request, token)
+                if response is None:
                     continue
-                except BaseException:
-                    call.abandon(now())
-                    raise
-                if response.fields or isinstance(response, Stream):
-                    self.contact.is_made = True
-                if response.status == 401 and may_replace_token and self.settings.token.replace(token):
+                if response.status in (401, 403) and may_replace_token and self.settings.token.replace(token):
                     may_replace_token = False
                 elif call.accept(response, now()):
                     return response
+        finally:
+            if turnstile:
+                turnstile.leave()
+
+    async def _attempt(self, call: Call, request: Request, token: str | None) -> Response | None:
+        """None if there was no response, which has then been reported to the call."""
+        attempt = call.begin(now())
+        if token:
+            attempt.headers["Authorization"] = "Bearer " + token
+        limit = Limit(attempt.silence, call.deadline)
+        connection = None
+        try:
+            connection = await self._connect(attempt.endpoint, limit)
+            response = await self._exchange(connection, request, attempt, limit)
+        except OSError as error:
+            self._report(error, call, attempt.endpoint, was_sent=connection is not None)
+            return None
+        except BaseException:
+            if call.abandon(now()):
+                self.distrust(attempt.endpoint)
+            raise
+        response.turn = attempt.turn
+        if response.fields or isinstance(response, Stream):
+            self.contact.is_made = True
+        if response.status >= 500:
+            self.distrust(attempt.endpoint)
+        return response
+
+    def _report(self, error: OSError, call: Call, endpoint: Endpoint, was_sent: bool) -> None:
+        logger.debug("a request to %s failed: %s", endpoint, error)
+        if lacks_descriptors(error) and not was_sent:
+            call.postpone(f"this process cannot open a connection: raise its `ulimit -n` ({error})")
+            return
+        self.distrust(endpoint)
+        if rejects_certificate(error):
+            reason = f"the client certificate is missing or rejected: check cert_file ({error})"
+            call.fail(reason, now(), was_sent=False, is_hopeless=True)
+        else:
+            call.fail(str(error), now(), was_sent=was_sent, is_hopeless=isinstance(error, ssl.SSLCertVerificationError))
 
     async def _connect(self, endpoint: Endpoint, limit: Limit) -> Connection:
-        return self.pool.take(endpoint) or await Connection.open(endpoint, self.settings.tls, self.runtime, limit)
+        connection = self._uses_reserve and self._reserve.take(endpoint) or self._pool.take(endpoint)
+        if connection:
+            connection.runtime = self.runtime
+            return connection
+        try:
+            return await self._open(endpoint, limit)
+        except OSError as error:
+            if lacks_descriptors(error) and self._evict_one():
+                return await self._open(endpoint, limit)
+            raise
+
+    def _evict_one(self) -> bool:
+        return self._pool.evict_one() or self._uses_reserve and self._reserve.evict_one()
+
+    async def _open(self, endpoint: Endpoint, limit: Limit) -> Connection:
+        return await Connection.open(endpoint, self.settings.tls(), self._resolver, self.runtime, limit)
 
     async def _exchange(self, connection: Connection, request: Request, attempt: Attempt, limit: Limit) -> Response:
         try:
@@ -169,5 +217,5 @@ class Router:
             # The response may still arrive, and the next caller must not take it for its own.
             connection.close()
             raise
-        self.pool.give_back(connection)
+        (self._reserve if self._uses_reserve else self._pool).give_back(connection)
         return Response(status, headers, body)

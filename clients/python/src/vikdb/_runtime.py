@@ -5,22 +5,16 @@ so `run_blocking` can finish a whole call on the caller's thread, without an eve
 """
 
 import asyncio
-import contextlib
 import select
 import socket
 import time
+import weakref
 from collections.abc import Coroutine
 from typing import Any, Protocol, TypeVar
 
+from ._turnstile import Lane, Turnstile
+
 T = TypeVar("T")
-
-# Leases expire while this machine is suspended. Linux's CLOCK_MONOTONIC leaves that time out; that of macOS does not.
-_CLOCK = getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC)
-MAX_CONCURRENT_REQUESTS = 64
-
-
-def now() -> float:
-    return time.clock_gettime(_CLOCK)
 
 
 class Runtime(Protocol):
@@ -29,27 +23,27 @@ class Runtime(Protocol):
     async def wait(self, sock: socket.socket, seconds: float, *, writing: bool = False) -> None:
         """Returns when the socket is ready or the time is over."""
 
-    def request_slot(self) -> contextlib.AbstractAsyncContextManager[None]:
-        """Limits the number of requests in flight, each of which needs a connection."""
-
 
 class BlockingRuntime:
     async def sleep(self, seconds: float) -> None:
         time.sleep(seconds)
 
     async def wait(self, sock: socket.socket, seconds: float, *, writing: bool = False) -> None:
-        poll = select.poll()
-        poll.register(sock, select.POLLOUT if writing else select.POLLIN)
-        poll.poll(max(seconds, 0) * 1000)
+        poll(sock, seconds, writing)
 
-    def request_slot(self) -> contextlib.AbstractAsyncContextManager[None]:
-        # The number of threads is the limit.
-        return contextlib.nullcontext()
+
+def poll(sock: socket.socket, seconds: float, writing: bool) -> bool:
+    """Blocks until the socket is ready or the time is over. Returns whether it is ready."""
+    sockets = select.poll()
+    sockets.register(sock, select.POLLOUT if writing else select.POLLIN)
+    return bool(sockets.poll(max(seconds, 0) * 1000))
 
 
 class AsyncioRuntime:
     def __init__(self) -> None:
-        self._slots: tuple[asyncio.AbstractEventLoop, asyncio.Semaphore] | None = None
+        # A turnstile belongs to one loop, but a client may outlive an `asyncio.run`, or be inherited by a fork.
+        self._lanes = weakref.WeakKeyDictionary[asyncio.AbstractEventLoop, dict[Lane, Turnstile]]()
+        self._locks = weakref.WeakValueDictionary[tuple[asyncio.AbstractEventLoop, bytes], Turnstile]()
 
     async def sleep(self, seconds: float) -> None:
         await asyncio.sleep(seconds)
@@ -68,12 +62,14 @@ class AsyncioRuntime:
             timer.cancel()
             remove(descriptor)
 
-    def request_slot(self) -> contextlib.AbstractAsyncContextManager[None]:
-        # A semaphore belongs to one loop, but a client may outlive an `asyncio.run`.
+    def lane(self, lane: Lane) -> Turnstile:
         loop = asyncio.get_running_loop()
-        if self._slots is None or self._slots[0] is not loop:
-            self._slots = (loop, asyncio.Semaphore(MAX_CONCURRENT_REQUESTS))
-        return self._slots[1]
+        lanes = self._lanes.get(loop) or self._lanes.setdefault(loop, {})
+        return lanes.get(lane) or lanes.setdefault(lane, Turnstile(lane.places))
+
+    def local_lock(self, key: bytes) -> Turnstile:
+        """The queue of this client's tasks for a lock. It exists for as long as one of them refers to it."""
+        return self._locks.setdefault((asyncio.get_running_loop(), key), Turnstile(1))
 
 
 def run_blocking(coroutine: Coroutine[Any, Any, T]) -> T:

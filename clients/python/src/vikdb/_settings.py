@@ -1,21 +1,19 @@
 """Where a client connects, and with which credentials: from its arguments, or else from the VIKDB_* variables."""
 
-import codecs
 import os
 import re
 import ssl
 from collections.abc import Iterable
 from dataclasses import dataclass
-from typing import NoReturn
 from urllib.parse import urlsplit
 
+from . import _sandbox
 from ._arguments import Duration, seconds
-
-FilePath = str | os.PathLike[str]
+from ._files import FilePath, read_text
+from ._tls import TlsFiles
 
 # The cluster remembers an idempotency key for at least this long, so no retry may come later.
 MAX_TIMEOUT = 600
-MAX_FILE_BYTES = 4 << 20
 
 
 @dataclass(frozen=True)
@@ -70,6 +68,9 @@ class Token:
 
     def replace(self, rejected: str | None) -> bool:
         """Reads the file again, in case the token was rotated. Returns whether there is another token to try."""
+        # A pipe can be read only once, and opening it again could block.
+        if self._file is None or not os.path.isfile(self._file):
+            return False
         try:
             self._read_file()
         except ValueError:
@@ -79,7 +80,7 @@ class Token:
 
     def _read_file(self) -> None:
         if self._file is not None:
-            self.text = self._check(_read_text(self._file, "token file"), f"the token in {self._file}")
+            self.text = self._check(read_text(self._file, "token file"), f"the token in {self._file}")
 
     @staticmethod
     def _check(text: str, name: str) -> str:
@@ -99,18 +100,34 @@ class Settings:
         ca_file: FilePath | None,
         cert_file: FilePath | None,
         key_file: FilePath | None,
+        ssl_context: ssl.SSLContext | None,
     ) -> None:
         self.endpoints = _parse_endpoints(endpoints)
         self.timeout = seconds(timeout, "timeout")
         if not 0 < self.timeout <= MAX_TIMEOUT:
             raise ValueError(f"timeout must be more than 0 and at most {MAX_TIMEOUT} seconds, but is {timeout}")
         self.token = token
-        self.tls = _make_tls_context(
-            self.endpoints,
-            _variable("VIKDB_TLS_CA_FILE") if ca_file is None else ca_file,
-            _variable("VIKDB_TLS_CERT_FILE") if cert_file is None else cert_file,
-            _variable("VIKDB_TLS_KEY_FILE") if key_file is None else key_file,
-        )
+        self._tls = _choose_tls(self.endpoints[0], ssl_context, ca_file, cert_file, key_file)
+        self._is_from_environment = endpoints is None or _is_in_environment(self.endpoints)
+        self._birthplace = _sandbox.current
+
+    def tls(self) -> ssl.SSLContext | None:
+        """The settings for a new connection; None for http."""
+        return self._tls.context() if isinstance(self._tls, TlsFiles) else self._tls
+
+    @property
+    def diverting_sandbox(self) -> _sandbox.Sandbox | None:
+        """The sandbox of the running test, if that must not reach these endpoints."""
+        sandbox = _sandbox.current
+        return sandbox if sandbox and self._is_from_environment and not sandbox.admits(self._birthplace) else None
+
+
+def _is_in_environment(endpoints: list[Endpoint]) -> bool:
+    """A program may read the variable itself, and pass its value."""
+    try:
+        return endpoints == _parse_endpoints(_variable("VIKDB_ENDPOINTS") or [])
+    except ValueError:
+        return False
 
 
 def _parse_endpoints(urls: str | Iterable[str] | None) -> list[Endpoint]:
@@ -126,58 +143,24 @@ def _parse_endpoints(urls: str | Iterable[str] | None) -> list[Endpoint]:
     return endpoints
 
 
-def _make_tls_context(
-    endpoints: list[Endpoint], ca_file: FilePath | None, cert_file: FilePath | None, key_file: FilePath | None
-) -> ssl.SSLContext | None:
-    if endpoints[0].scheme == "http":
-        if any(file is not None for file in (ca_file, cert_file, key_file)):
-            raise ValueError(f"TLS files are configured, but {endpoints[0]} would not use them: write https://")
-        return None
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    if ca_file is None:
-        context.load_default_certs()
-    else:
-        _load_authorities(context, ca_file)
-    if cert_file is not None and key_file is not None:
-        _load_identity(context, cert_file, key_file)
-    elif cert_file is not None or key_file is not None:
-        raise ValueError("set both cert_file (VIKDB_TLS_CERT_FILE) and key_file (VIKDB_TLS_KEY_FILE), or neither")
-    return context
-
-
-def _load_authorities(context: ssl.SSLContext, file: FilePath) -> None:
-    # Bundles have comments in any language, but Python accepts only ASCII.
-    text = _read_text(file, "CA file").encode("ascii", "ignore").decode()
-    try:
-        context.load_verify_locations(cadata="\n".join(line.strip() for line in text.splitlines()))
-    except (ssl.SSLError, ValueError):
-        raise ValueError(f"the CA file {file} must contain certificates in PEM format") from None
-
-
-def _load_identity(context: ssl.SSLContext, cert_file: FilePath, key_file: FilePath) -> None:
-    # OpenSSL would otherwise ask for the password on the terminal.
-    def reject_encryption() -> NoReturn:
-        raise ValueError(f"the key file {key_file} is encrypted: decrypt it with `openssl pkey`")
-
-    try:
-        context.load_cert_chain(cert_file, key_file, password=reject_encryption)
-    except OSError as error:
-        raise ValueError(
-            f"{cert_file} and {key_file} must be a certificate and its key, in PEM format and UTF-8: {error}"
-        ) from None
-
-
-def _read_text(path: FilePath, name: str) -> str:
-    try:
-        with open(os.fspath(path), "rb") as file:
-            data = file.read(MAX_FILE_BYTES + 1)
-    except OSError as error:
-        raise ValueError(f"cannot read the {name} {path}: {error.strerror}") from None
-    if len(data) > MAX_FILE_BYTES:
-        raise ValueError(f"{path} is too large to be a {name}")
-    # PowerShell's `>` writes UTF-16.
-    is_utf16 = data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
-    return data.decode("utf-16" if is_utf16 else "utf-8-sig", "replace")
+def _choose_tls(
+    endpoint: Endpoint, context: ssl.SSLContext | None, *files: FilePath | None
+) -> ssl.SSLContext | TlsFiles | None:
+    if context is not None:
+        if not hasattr(context, "wrap_socket"):
+            raise TypeError(f"ssl_context must be an ssl.SSLContext, not {type(context).__name__}")
+        if any(file is not None for file in files):
+            raise ValueError("pass either ssl_context, or ca_file, cert_file and key_file")
+        if endpoint.scheme == "http":
+            raise ValueError(f"ssl_context is set, but {endpoint} would not use it: write https://")
+        return context
+    names = ("VIKDB_TLS_CA_FILE", "VIKDB_TLS_CERT_FILE", "VIKDB_TLS_KEY_FILE")
+    files = tuple(_variable(name) if file is None else file for name, file in zip(names, files, strict=True))
+    if endpoint.scheme == "https":
+        return TlsFiles(*files)
+    if any(file is not None for file in files):
+        raise ValueError(f"TLS files are configured, but {endpoint} would not use them: write https://")
+    return None
 
 
 def _variable(name: str) -> str | None:

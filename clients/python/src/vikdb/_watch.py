@@ -1,162 +1,252 @@
-"""Reads a watch without gaps or duplicates: when a stream ends or falls silent, it resumes at the next endpoint."""
+"""`watch`: a generator of changes that survives a timeout, and that others can close.
 
+A plain generator dies of any exception, even a cancellation. Here the reading is a coroutine of its own, which a
+caller that stops waiting merely leaves unfinished. So it keeps its place, and its count of how long a node is silent.
+"""
+
+import asyncio
+import contextlib
 import math
-import re
+import socket
+import time
+import types
 from collections import deque
+from collections.abc import AsyncGenerator, Coroutine, Generator
+from dataclasses import dataclass
+from typing import Any
 
-from ._arguments import Json, integer, target
-from ._connection import MAX_BODY_BYTES, Connection, Limit
-from ._errors import Error, Unavailable, is_temporary
-from ._log import logger
-from ._messages import Request, decode
-from ._retry import Backoff
+from . import _arguments as arguments
+from ._arguments import Data, Duration, Json
+from ._clock import now
+from ._log import WarnOnce
 from ._router import Router
-from ._runtime import now
-from ._types import Change, parse_entry, parse_key
+from ._runtime import poll
+from ._session import Session
+from ._types import Change
+from ._watch_reader import WatchReader, parse_position
 
-PROGRESS_INTERVAL = 1
-# How long a node that was asked for progress lines may be silent.
-PROGRESS_SILENCE = 3.0
-# Every healthy node sends a line within ten seconds.
-MAX_STREAM_SILENCE = 15.0
-MAX_RETRY_DELAY = 10.0
-# The first attempt to open a stream is brief, because the next node may be frozen too.
-OPENING_SILENCE = 1.0
+# How often a thread that waits looks whether another has closed the watch. Waking it would take two more descriptors.
+CLOSE_CHECK_INTERVAL = 0.1
 
 
-def parse_position(after: int | str | None) -> str | None:
-    if after is None:
-        return None
-    if not isinstance(after, str):
-        return str(integer(after, "after"))
-    if not re.fullmatch(r"[0-9]+(@[0-9a-f]{16})?", after.strip()):
-        raise ValueError(f"after must be a version or the position of a change, not {after!r}")
-    return after.strip()
+class _Feed:
+    """The changes that have been read, and not yet delivered."""
+
+    def __init__(
+        self, router: Router, key: Data | None, prefix: Data | None, after: int | str | None, timeout: Duration | None
+    ) -> None:
+        keys = arguments.key_or_prefix(key, prefix)
+        (name,) = keys.values()
+        warning = WarnOnce(f"the watch of {arguments.key_text(name)!r} is falling behind")
+        self.reader = WatchReader(router, keys, parse_position(after), warning, wants_state=False)
+        self.timeout = math.inf if timeout is None else arguments.seconds(timeout, "timeout")
+        self.changes = deque[Change]()
+        self.failure: Exception | None = None
+        self.is_closed = False
+
+    @property
+    def must_wait(self) -> bool:
+        return not (self.changes or self.failure or self.is_closed)
+
+    async def fill(self) -> None:
+        """Reads one line, and any changes that have arrived with it."""
+        try:
+            line: Json | None = await self.reader.next_line()
+            while line:
+                if line["type"] == "change":
+                    self.changes.extend(self.reader.changes_of(line))
+                line = self.reader.buffered_line()
+        except Exception as error:
+            self.failure = error
+            self.reader.close()
+        except BaseException:
+            self.reader.close()
+            raise
+
+    def time_left(self, began: float) -> float:
+        """A watch that timed out before it had begun would miss the changes until the next call."""
+        return began + self.timeout - now() if self.reader.has_begun else math.inf
+
+    def timeout_error(self) -> TimeoutError:
+        return TimeoutError(f"no change within {self.timeout:g} s")
+
+    def take(self) -> Change | None:
+        """None at the end."""
+        if self.is_closed:
+            return None
+        if self.changes:
+            return self.changes.popleft()
+        assert self.failure
+        self.is_closed = True
+        raise self.failure
 
 
-class WatchReader:
-    """The client's timeout applies to the first stream. Later outages are waited out."""
+@dataclass
+class _Pause:
+    """What a suspended coroutine waits for: the socket, if there is one, or the time."""
 
-    def __init__(self, router: Router, keys: dict[str, bytes], position: str | None, wants_state: bool) -> None:
-        self._router = router.branch(max_silence=OPENING_SILENCE)
-        self._keys = keys
-        # The caller has everything up to here. None at first, and in the middle of the initial state.
-        self._position = position
-        self._wants_state = wants_state
-        # That of the current stream, which after a restore differs from that of the position until a reset.
-        self._cluster: str | None = None
-        self._connection: Connection | None = None
-        self._has_begun = False
-        self._has_frequent_progress = False
-        self._silence = PROGRESS_SILENCE
-        self._backoff = Backoff()
-        self._lines = deque[bytes]()
-        self._partial_line = bytearray()
+    until: float
+    sock: socket.socket | None = None
+    writing: bool = False
 
-    async def next_line(self) -> Json:
-        line = await self._receive()
-        self._cluster = line.get("cluster", self._cluster)
-        if line["type"] == "reset":
-            self._position = None
-        elif line["type"] in ("synced", "change", "progress"):
-            self._position = self._position_after(line["id"])
-            self._backoff = Backoff()
-            self._silence = PROGRESS_SILENCE
-        # If the state was asked for, it may follow, and a watch cannot resume in the middle of it.
-        elif line["type"] == "created" and not self._wants_state:
-            self._position = self._position_after(line["id"])
-        return line
+    def wait(self, seconds: float) -> bool:
+        """Returns whether the pause is over."""
+        seconds = max(min(seconds, self.until - now()), 0)
+        if self.sock is None:
+            time.sleep(seconds)
+        elif poll(self.sock, seconds, self.writing):
+            return True
+        return now() >= self.until
 
-    def changes_of(self, line: Json) -> list[Change]:
-        changes = []
-        for count, fields in enumerate(line["changes"], start=1):
-            version = line["id"]
-            key = parse_key(fields["key"])
-            position = self._position_after(version if count == len(line["changes"]) else version - 1)
-            if fields["op"] == "put":
-                changes.append(Change("put", key, parse_entry(fields, key, version), version, position))
-            else:
-                changes.append(Change(fields.get("reason", "delete"), key, None, version, position))
-        return changes
+
+@types.coroutine
+def _suspend(pause: _Pause) -> Generator[_Pause, None, None]:
+    yield pause
+
+
+class _SuspendingRuntime:
+    """Leaves all waiting to `Watch`."""
+
+    async def sleep(self, seconds: float) -> None:
+        await _suspend(_Pause(now() + seconds))
+
+    async def wait(self, sock: socket.socket, seconds: float, *, writing: bool = False) -> None:
+        await _suspend(_Pause(now() + seconds, sock, writing))
+
+
+class Watch(Generator[Change, None, None]):
+    """See `Client.watch`. One thread at a time may read it. A `with` block closes it."""
+
+    def __init__(
+        self, session: Session, key: Data | None, prefix: Data | None, after: int | str | None, timeout: Duration | None
+    ) -> None:
+        self._filling: Coroutine[Any, None, None] | None = None
+        self._pause: _Pause | None = None
+        self._is_reading = False
+        self._feed = _Feed(session.router.branch(runtime=_SuspendingRuntime()), key, prefix, after, timeout)
+        session.track(self)
+
+    def send(self, value: None) -> Change:
+        if self._is_reading:
+            raise ValueError("another thread is already reading this watch")
+        try:
+            self._is_reading = True
+            self._wait()
+        finally:
+            self._is_reading = False
+            if self._feed.is_closed:
+                self._stop()
+        if change := self._feed.take():
+            return change
+        raise StopIteration
+
+    def throw(self, kind: Any, value: Any = None, traceback: Any = None) -> Change:
+        self._stop()
+        return super().throw(kind, value, traceback)
 
     def close(self) -> None:
-        if self._connection:
-            self._connection.close()
-        self._connection = None
-        self._lines.clear()
-        self._partial_line.clear()
+        """Ends the iteration, also for a thread that is waiting in it. A signal handler may call it too."""
+        self._stop()
 
-    def _position_after(self, version: int) -> str:
-        return f"{version}@{self._cluster}" if self._cluster else str(version)
+    def __enter__(self) -> "Watch":
+        return self
 
-    async def _receive(self) -> Json:
-        deadline = now() + self._router.timeout
-        while True:
-            self._connection = self._connection or await self._open()
-            delay = 0.0
-            try:
-                line = await self._read_line(self._connection)
-                if line["type"] != "end":
-                    return line
-                delay = min(line.get("retry_ms", 0) / 1000, MAX_RETRY_DELAY)
-            except OSError as error:
-                logger.debug("a watch at %s was interrupted: %s", self._connection.endpoint, error)
-                if not self._has_begun and now() >= deadline:
-                    raise Unavailable(f"{self._connection.endpoint}: {error}") from None
-                # The network may be slow, whichever node is at its end.
-                if isinstance(error, TimeoutError):
-                    self._silence = min(2 * self._silence, MAX_STREAM_SILENCE)
-            route = self._router.route
-            route.move_past(route.endpoints.index(self._connection.endpoint))
-            self.close()
-            await self._router.runtime.sleep(delay or self._backoff.next())
+    def __exit__(self, *exception: object) -> None:
+        self._stop()
 
-    async def _open(self) -> Connection:
-        # Each stream asks anew, because the nodes of a cluster are upgraded one at a time.
-        self._has_frequent_progress = True
-        while True:
-            progress = PROGRESS_INTERVAL if self._has_frequent_progress else None
-            path = target("/kv/watch", since=self._position, initial=self._wants_state, progress=progress, **self._keys)
-            try:
-                return await self._router.open_stream(Request("GET", path, reads_past=True, is_stream=True))
-            except Error as error:
-                if self._has_frequent_progress and error.code == "bad_request" and "progress" in str(error):
-                    self._has_frequent_progress = False
-                elif self._has_begun and is_temporary(error):
-                    self._router.route.move_past(self._router.route.position)
-                    await self._router.runtime.sleep(self._backoff.next())
-                else:
-                    raise
+    def __del__(self) -> None:
+        # `__init__` may have rejected an argument.
+        if hasattr(self, "_feed"):
+            self._stop()
 
-    async def _read_line(self, connection: Connection) -> Json:
-        while not self._lines:
-            first, *others = (await self._read_piece(connection)).split(b"\n")
-            self._partial_line += first
-            if others:
-                self._lines.extend([bytes(self._partial_line), *others[:-1]])
-                self._partial_line = bytearray(others[-1])
-            if len(self._partial_line) > MAX_BODY_BYTES:
-                raise Error(f"{connection.endpoint} sent a line of more than {MAX_BODY_BYTES >> 20} MiB")
-        line = decode(self._lines.popleft())
-        if "type" not in line:
-            raise Error(f"{connection.endpoint} sent a stream that is not VikDB's")
-        self._has_begun = True
-        return line
+    def _stop(self) -> None:
+        self._feed.is_closed = True
+        # Otherwise the reading thread does this.
+        if not self._is_reading:
+            filling, self._filling = self._filling, None
+            if filling:
+                filling.close()
+            self._feed.reader.close()
 
-    async def _read_piece(self, connection: Connection) -> bytes:
-        # An older node is often silent, and any may be while it lists the state. A probe tells that from a freeze.
-        expects_progress = self._has_frequent_progress and self._position is not None
-        patience = self._silence if expects_progress else self._silence / 2
-        deadline = now() + MAX_STREAM_SILENCE
-        while True:
-            try:
-                piece = await connection.read_piece(Limit(patience, math.inf))
-            except TimeoutError:
-                if expects_progress or now() >= deadline:
-                    raise
-                if not await self._router.is_ready(connection.endpoint, patience):
-                    raise
-                continue
-            if piece is None:
-                raise ConnectionError("the stream has ended")
-            return piece
+    def _wait(self) -> None:
+        began = now()
+        while self._feed.must_wait:
+            if self._pause is None or self._pause.wait(min(self._feed.time_left(began), CLOSE_CHECK_INTERVAL)):
+                self._resume()
+            elif self._feed.time_left(began) <= 0:
+                raise self._feed.timeout_error()
+
+    def _resume(self) -> None:
+        try:
+            self._filling = self._filling or self._feed.fill()
+            self._pause = self._filling.send(None)
+        except StopIteration:
+            self._filling = self._pause = None
+        except BaseException:
+            # Ctrl-C nearly always arrives during a pause, where it does no harm. Here a change may have been dropped.
+            self._feed.failure = RuntimeError("the watch was interrupted: pass the last position to a new one")
+            raise
+
+
+class AsyncWatch(AsyncGenerator[Change, None]):
+    """See `AsyncClient.watch`. An `async with` block closes it."""
+
+    def __init__(
+        self, session: Session, key: Data | None, prefix: Data | None, after: int | str | None, timeout: Duration | None
+    ) -> None:
+        self._filling: asyncio.Task[None] | None = None
+        self._feed = _Feed(session.router, key, prefix, after, timeout)
+        session.track(self)
+
+    async def asend(self, value: None) -> Change:
+        began = now()
+        while self._feed.must_wait:
+            if self._filling is None or self._filling.done():
+                self._filling = asyncio.create_task(self._feed.fill(), name="vikdb")
+            rest = self._feed.time_left(began)
+            # Unlike awaiting the task, `wait` does not pass a cancellation on to it.
+            done, _ = await asyncio.wait([self._filling], timeout=None if rest == math.inf else max(rest, 0))
+            if not done and self._feed.must_wait:
+                raise self._feed.timeout_error()
+        if change := self._feed.take():
+            return change
+        raise StopAsyncIteration
+
+    async def athrow(self, kind: Any, value: Any = None, traceback: Any = None) -> Change:
+        await self.aclose()
+        return await super().athrow(kind, value, traceback)
+
+    async def aclose(self) -> None:
+        """Ends the iteration, also for a task that is waiting in it."""
+        self._stop()
+        if self._filling and not self._filling.done():
+            await asyncio.wait([self._filling])
+
+    close = aclose
+
+    async def __aenter__(self) -> "AsyncWatch":
+        return self
+
+    async def __aexit__(self, *exception: object) -> None:
+        await self.aclose()
+
+    def __del__(self) -> None:
+        # `__init__` may have rejected an argument.
+        if hasattr(self, "_feed"):
+            self._stop()
+
+    def _stop(self) -> None:
+        self._feed.is_closed = True
+        task, reader = self._filling, self._feed.reader
+        if task is None or task.done():
+            reader.close()
+            return
+
+        def cancel() -> None:
+            task.cancel()
+            # The loop must let go of the socket first.
+            task.add_done_callback(lambda _: reader.close())
+
+        # The garbage collector may run on any thread, and the loop may be closed.
+        with contextlib.suppress(RuntimeError):
+            task.get_loop().call_soon_threadsafe(cancel)

@@ -8,6 +8,7 @@ from collections.abc import Iterator
 
 import pytest
 
+from . import _sandbox
 from ._client import Client
 from ._cluster import Cluster, Node
 
@@ -36,15 +37,34 @@ def _interrupt_at_sigterm() -> Iterator[None]:
         signal.signal(signal.SIGTERM, signal.SIG_DFL)
 
 
+@contextlib.contextmanager
+def _sandboxed(endpoints: list[str] | None) -> Iterator[None]:
+    previous = _sandbox.current
+    with contextlib.closing(_sandbox.Sandbox(endpoints)) as sandbox:
+        _sandbox.current = sandbox
+        try:
+            yield
+        finally:
+            _sandbox.current = previous
+
+
+@pytest.fixture(autouse=True)
+def _vikdb_guard(request: pytest.FixtureRequest) -> Iterator[None]:
+    """Covers fixtures that are set up before `vikdb_cluster` and torn down after it, such as an autouse clean-up."""
+    with _sandboxed(None) if "vikdb_cluster" in request.fixturenames else contextlib.nullcontext():
+        yield
+
+
 @pytest.fixture
 def vikdb_cluster(monkeypatch: pytest.MonkeyPatch) -> Iterator[Cluster]:
     """Three new nodes, which the test may kill or freeze.
 
     The VIKDB_* variables point at them, so that neither `vikdb.Client()` nor a subprocess reaches a real cluster.
+    Clients that have read those variables earlier, as at a module's top level, use these nodes too during the test.
     """
     for name in [name for name in os.environ if name.startswith("VIKDB_")]:
         monkeypatch.delenv(name)
-    with _interrupt_at_sigterm(), Cluster() as cluster:
+    with _interrupt_at_sigterm(), Cluster() as cluster, _sandboxed(cluster.endpoints):
         monkeypatch.setenv("VIKDB_ENDPOINTS", ",".join(cluster.endpoints))
         yield cluster
 

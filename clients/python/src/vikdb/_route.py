@@ -1,0 +1,59 @@
+"""Where a client sends its next request: to which endpoint and, if that is a proxy, to which node behind it."""
+
+import functools
+import itertools
+import socket
+import zlib
+from dataclasses import dataclass
+
+from ._settings import Endpoint
+
+# Every number of nodes up to seven divides it.
+LABEL_COUNT = 420
+
+
+@dataclass
+class Route:
+    """What a client has learned about where to send requests.
+
+    Attributes:
+        position: The endpoint to try first.
+        turn: Counts the failures that led here. A proxy takes another node for each turn.
+        forward_until: Until then followers are asked to forward writes, because their redirects were of no use.
+    """
+
+    endpoints: list[Endpoint]
+    position: int = 0
+    turn: int = 0
+    forward_until: float = 0
+
+    @property
+    def endpoints_in_turn(self) -> list[Endpoint]:
+        return self.endpoints[self.position :] + self.endpoints[: self.position]
+
+    def move_past(self, position: int, turn: int) -> None:
+        self.position = (position + 1) % len(self.endpoints)
+        self.turn = turn + 1
+
+    def headers(self, turn: int) -> dict[str, str]:
+        # Several endpoints are usually the nodes themselves, which have no use for it.
+        if turn == 0 and len(self.endpoints) > 1:
+            return {}
+        return {"Vik-Route": label((_first_turn() + turn) % LABEL_COUNT)}
+
+
+@functools.cache
+def label(number: int) -> str:
+    """The first integer that nginx's `hash` turns into this number, modulo LABEL_COUNT.
+
+    nginx takes the remainder by its number of servers, so consecutive labels lead to consecutive nodes. Arbitrary ones
+    would send every third retry back to the node that has just failed.
+    """
+    labels = map(str, itertools.count())
+    return next(text for text in labels if (zlib.crc32(text.encode()) >> 16 & 0x7FFF) % LABEL_COUNT == number)
+
+
+@functools.cache
+def _first_turn() -> int:
+    """Spreads machines over the nodes."""
+    return zlib.crc32(socket.gethostname().encode(errors="replace"))

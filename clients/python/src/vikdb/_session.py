@@ -1,0 +1,53 @@
+"""Everything that the calls, watches and blocks of one client share."""
+
+import weakref
+from typing import Protocol
+
+from . import _sandbox
+from ._background import Background
+from ._router import Router
+from ._runtime import AsyncioRuntime, BlockingRuntime
+from ._settings import Settings, Token
+
+
+class Stoppable(Protocol):
+    def _stop(self) -> None: ...
+
+
+class Session:
+    """Only `Client` uses `background`.
+
+    Attributes:
+        router: For calls and watches.
+        block_router: For the work of blocks, which runs on an asyncio loop.
+    """
+
+    def __init__(self, settings: Settings, *, is_blocking: bool) -> None:
+        self.router = Router(settings, BlockingRuntime() if is_blocking else AsyncioRuntime())
+        self.block_router = self.router.for_another_thread() if is_blocking else self.router
+        self.background = Background(self.block_router.close)
+        self._is_blocking = is_blocking
+        # Not a WeakSet, which cannot be copied while another thread adds to it.
+        self._watches: set[weakref.ref[Stoppable]] = set()
+
+    @property
+    def effective(self) -> "Session":
+        """This session, unless a test's sandbox replaces it."""
+        sandbox = self.router.settings.diverting_sandbox
+        return self if sandbox is None else sandbox.stand_in(self, self._copy)
+
+    def track(self, watch: Stoppable) -> None:
+        self._watches.add(weakref.ref(watch, self._watches.discard))
+
+    def close(self) -> None:
+        for reference in self._watches.copy():
+            if watch := reference():
+                watch._stop()
+        self.router.close()
+        self.block_router.close()
+        if _sandbox.current:
+            _sandbox.current.close_stand_in(self)
+
+    def _copy(self, endpoints: list[str]) -> "Session":
+        settings = Settings(endpoints, self.router.timeout, Token(None, None), None, None, None, None)
+        return Session(settings, is_blocking=self._is_blocking)

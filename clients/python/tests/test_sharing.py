@@ -1,0 +1,174 @@
+"""What the blocks of one client share: a thread, connections, and a queue for each lock."""
+
+import asyncio
+import threading
+import time
+
+import pytest
+from support import HANG_UP, PATIENCE, eventually, tickets
+
+import vikdb
+from vikdb import _lock_queue, _turnstile
+from vikdb._connection import Connection
+from vikdb._turnstile import Turnstile
+
+
+def background_threads():
+    return {thread for thread in threading.enumerate() if thread.name == "vikdb"}
+
+
+def test_blocks_share_one_thread_that_ends_with_the_last(db, key):
+    before = background_threads()
+    with db.mirror(key), db.register(key, ""), db.lease():
+        locks = [db.lock(f"{key}/{number}").acquire() for number in range(10)]
+        assert len(background_threads() - before) == 1
+        for lock in locks:
+            lock.release()
+    assert background_threads() <= before
+
+
+def test_one_block_after_another_reuses_its_connections(db, key, monkeypatch):
+    opened = []
+    initialize = Connection.__init__
+    monkeypatch.setattr(Connection, "__init__", lambda *arguments: opened.append(initialize(*arguments)))
+    for _ in range(30):
+        with db.lease():
+            pass
+    assert 0 < len(opened) < 10
+
+
+async def test_waiters_of_one_client_take_turns_in_order_and_let_another_process_in(async_db, db, key, monkeypatch):
+    monkeypatch.setattr(_lock_queue, "STALL_TIME", PATIENCE)
+    turns = []
+
+    async def take_turn(number):
+        async with async_db.lock(key):
+            turns.append(number)
+
+    def take_turn_elsewhere():
+        with db.lock(key):
+            turns.append("other")
+
+    async with async_db.lock(key):
+        waiters = [asyncio.create_task(take_turn(number)) for number in range(10)]
+        waiters.append(asyncio.create_task(asyncio.to_thread(take_turn_elsewhere)))
+        assert len(await asyncio.to_thread(eventually, lambda: tickets(db, key))) == 1
+    await asyncio.gather(*waiters)
+    assert turns == ["other", *range(10)]
+
+
+@pytest.mark.parametrize("wait", [0, 0.1])
+def test_a_wait_in_the_local_queue_ends_too(db, key, wait):
+    with db.lock(key), pytest.raises(vikdb.LockHeld), db.lock(key, wait=wait):
+        pass
+
+
+def test_a_lost_lock_that_is_never_released_does_not_block_its_client(db, key):
+    lost = db.lock(key, ttl=600).acquire()
+    db.delete(key)
+    with db.lock(key) as lock:
+        assert not lost.held
+        assert lock.fence > lost.fence
+    with pytest.raises(vikdb.LockLost):
+        lost.release()
+
+
+async def test_local_waiters_for_a_cluster_that_never_responded_do_not_each_take_the_timeout(fake_node):
+    db = vikdb.AsyncClient(fake_node(HANG_UP).url, timeout=0.5)
+    began = time.monotonic()
+    results = await asyncio.gather(*(db.lock("a").acquire() for _ in range(50)), return_exceptions=True)
+    assert {type(result) for result in results} == {vikdb.Unavailable}
+    assert time.monotonic() - began < 20
+
+
+async def test_a_place_that_is_handed_to_a_cancelled_task_goes_to_the_next():
+    turnstile = Turnstile(1)
+    await turnstile.enter()
+    first, second = (asyncio.create_task(turnstile.enter()) for _ in range(2))
+    await asyncio.sleep(0)
+    turnstile.leave()
+    first.cancel()
+    assert await second
+    assert not await turnstile.enter(deadline=0)
+
+
+def test_a_key_beyond_the_limit_of_polls_is_still_watched(db, key, monkeypatch):
+    monkeypatch.setattr(_turnstile, "MAX_POLLED_KEYS", 1)
+    with db.register(key + "/polled", ""), db.register(key, "", ttl=5):
+        db.delete(key)
+        eventually(lambda: db.get(key))
+
+
+def test_many_waiters_and_holders_need_few_descriptors(cluster, key, program):
+    source = """
+        import asyncio, resource, sys, vikdb
+        resource.setrlimit(resource.RLIMIT_NOFILE, (64, 64))
+        key = sys.argv[1]
+        db = vikdb.AsyncClient(sys.argv[2:], timeout=60)
+        async def take_turn():
+            async with db.lock(key):
+                await db.increment(key + "/turns")
+        async def main():
+            locks = await asyncio.gather(*(db.lock(f"{key}/{number}", ttl=600).acquire() for number in range(60)))
+            await asyncio.gather(*(take_turn() for _ in range(60)))
+            files = [open("/dev/null") for _ in range(10)]
+            await asyncio.gather(*(lock.release() for lock in locks))
+            print([entry.text async for entry in db.scan(key)])
+        asyncio.run(main())
+        """
+    assert program(source, key, *cluster.endpoints).finish() == "['60']"
+
+
+@pytest.mark.real_time
+def test_a_holder_renews_and_releases_after_its_program_has_used_up_the_descriptors(cluster, db, key, program):
+    source = """
+        import contextlib, os, resource, sys, time, vikdb
+        resource.setrlimit(resource.RLIMIT_NOFILE, (64, 64))
+        with vikdb.Client(sys.argv[2:], timeout=60).lock(sys.argv[1], ttl=2) as lock:
+            with contextlib.suppress(OSError):
+                while True:
+                    os.dup(0)
+            time.sleep(2)
+            print(lock.held)
+        """
+    assert program(source, key, *cluster.endpoints).finish() == "True"
+    assert db.get(key) is None
+
+
+def test_a_child_can_use_blocks_while_its_parents_thread_runs(cluster, key, program):
+    source = """
+        import os, sys, vikdb, warnings
+        warnings.simplefilter("ignore", DeprecationWarning)
+        key = sys.argv[1]
+        db = vikdb.Client(sys.argv[2:], timeout=60)
+        lock = db.lock(key, ttl=600).acquire()
+        if os.fork() == 0:
+            lock.release()
+            try:
+                db.lock(key, wait=0).acquire()
+            except vikdb.LockHeld:
+                print("excluded")
+            with db.lock(key, ttl=600):
+                print("child")
+            sys.exit()
+        input()
+        print(lock.held)
+        lock.release()
+        os.wait()
+        """
+    running = program(source, key, *cluster.endpoints)
+    assert running.read_line() == "excluded"
+    running.proceed()
+    assert running.finish().split() == ["True", "child"]
+
+
+def test_a_block_that_is_collected_on_the_background_thread_does_not_stop_it(db, key):
+    def hold():
+        with db.lock(key, ttl=600):
+            yield
+
+    with db.lease() as lease:
+        forgotten = [hold()]
+        next(forgotten[0])
+        lease._loop.call_soon_threadsafe(forgotten.clear)
+        eventually(lambda: db.get(key) is None)

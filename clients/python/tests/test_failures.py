@@ -129,3 +129,10 @@ def test_a_client_in_a_garbage_cycle_closes_its_connections_without_a_warning(cl
     del cycle
     gc.collect()
     assert [str(warning.message) for warning in recwarn] == []
+
+
+def test_a_next_path_cannot_add_lines_to_a_request(fake_node):
+    node = fake_node(success(items=[], next_path="/kv/range HTTP/1.1\r\nX: y"))
+    with pytest.raises(vikdb.Error, match="next_path"):
+        list(vikdb.Client(node.url).scan())
+    assert len(node.requests) == 1

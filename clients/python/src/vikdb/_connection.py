@@ -1,8 +1,9 @@
-"""One HTTP/1.1 connection to a node: h11 on a non-blocking socket."""
+"""One HTTP/1.1 connection to a node, on a non-blocking socket. h11 parses the responses."""
 
 import contextlib
 import errno
 import os
+import re
 import socket
 import ssl
 import weakref
@@ -13,6 +14,7 @@ from typing import Any, TypeVar
 import h11
 
 from ._clock import now
+from ._errors import Error
 from ._resolver import Address, Resolver
 from ._runtime import Runtime
 from ._settings import Endpoint
@@ -24,7 +26,9 @@ MAX_BODY_BYTES = 256 << 20
 # Less than the minute after which a node closes an idle connection, which could coincide with a request.
 MAX_IDLE_TIME = 30
 PIECE_BYTES = 64 << 10
-END_OF_MESSAGE = h11.EndOfMessage()
+TARGET = re.compile(r"/[!-~]*")
+# h11 must know of a request before it parses the response. Having it build each one would add a tenth to a call's cost.
+ANY_REQUEST = (h11.Request(method="GET", target="/", headers=[("Host", "node")]), h11.EndOfMessage())
 
 
 @dataclass
@@ -57,7 +61,7 @@ def _finalize_last(sock: socket.socket, owner: object) -> None:
 
 
 class Connection:
-    """Every failure is an OSError. After one, or after a cancellation, the owner must close the connection."""
+    """Every failure of the network is an OSError. After one, or after a cancellation, the owner must close the connection."""
 
     def __init__(self, endpoint: Endpoint, sock: socket.socket, runtime: Runtime) -> None:
         self.endpoint = endpoint
@@ -88,13 +92,15 @@ class Connection:
         return connection
 
     async def send(self, method: str, target: str, headers: dict[str, str], body: bytes, limit: Limit) -> None:
-        fields = [(b"Host", self.endpoint.authority.encode())]
-        fields += [(name.encode(), value.encode()) for name, value in headers.items()]
+        # Header values were checked when they were given, but a target may be a response's `next_path`.
+        if not TARGET.fullmatch(target):
+            raise Error(f"{self.endpoint} sent a next_path that is not VikDB's")
+        lines = [f"{method} {target} HTTP/1.1", f"Host: {self.endpoint.authority}", *map(": ".join, headers.items())]
         if body:
-            fields += [(b"Content-Type", b"application/json"), (b"Content-Length", b"%d" % len(body))]
-        head = h11.Request(method=method, target=target, headers=fields)
-        events = (head, h11.Data(body), END_OF_MESSAGE) if body else (head, END_OF_MESSAGE)
-        rest = memoryview(b"".join(self._http.send(event) or b"" for event in events))
+            lines += ["Content-Type: application/json", f"Content-Length: {len(body)}"]
+        rest = memoryview("\r\n".join([*lines, "", ""]).encode() + body)
+        for event in ANY_REQUEST:
+            self._http.send(event)
         try:
             while rest:
                 piece = rest[:PIECE_BYTES]

@@ -13,8 +13,9 @@ if [ ! -x "$binaries/vikdb" ]; then
     echo "There is no $binaries/vikdb: run make build first." >&2
     exit 1
 fi
+# These versions still run on Python 3.10.
 scripts/python-tools.sh "$tools" h11==0.16.0 pytest==9.2.0 \
-    fastapi==0.170.4 gevent==26.9.0 gunicorn==27.0.1 uvicorn==0.58.0
+    fastapi==0.162.5 gevent==26.9.0 gunicorn==27.0.1 uvicorn==0.54.0
 
 cd clients/python
 PATH=$binaries:$PATH:/usr/sbin PYTHONPATH=$PWD/src exec "$tools/bin/python" -m pytest --quiet "$@"

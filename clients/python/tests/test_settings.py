@@ -241,12 +241,14 @@ def test_new_connections_follow_replaced_tls_files_unless_those_are_broken(secur
     assert "previous contents stay in use" in caplog.text
 
 
-def test_large_values_and_blocks_work_over_tls_under_gevent(secure_node, key, program):
+def test_large_values_and_blocks_work_over_tls_although_gevent_patches_late(secure_node, key, program):
     source = """
-        from gevent import monkey; monkey.patch_all()
-        import sys, vikdb
+        import sys, vikdb, warnings
         url, key, ca_file, cert_file, key_file = sys.argv[1:]
         db = vikdb.Client(url, ca_file=ca_file, cert_file=cert_file, key_file=key_file, timeout=60)
+        from gevent import monkey
+        warnings.simplefilter("ignore", monkey.MonkeyPatchWarning)
+        monkey.patch_all()
         with db.mirror(key) as mirror, db.lock(key + "/lock"):
             db.put(key, bytes(1 << 20))
             while key not in mirror.snapshot():

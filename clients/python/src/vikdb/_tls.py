@@ -23,7 +23,8 @@ class TlsFiles:
 
     def context(self) -> ssl.SSLContext:
         """The settings for a new connection."""
-        if (stamps := self._read_stamps()) != self._stamps:
+        stamps = self._read_stamps()
+        if stamps != self._stamps and None not in stamps:
             try:
                 self._context = self._load()
             except ValueError as error:
@@ -36,7 +37,8 @@ class TlsFiles:
 
     def _read_stamps(self) -> list[object]:
         authorities = self._ca or ssl.get_default_verify_paths().cafile
-        return [_stamp(file) for file in (authorities, self._cert, self._key) if file]
+        # gevent replaces the class, which breaks earlier contexts. gunicorn's --preload creates clients before that.
+        return [ssl.SSLContext, *(_stamp(file) for file in (authorities, self._cert, self._key) if file)]
 
     def _load(self) -> ssl.SSLContext:
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)

@@ -20,9 +20,9 @@ extension ProcessTests {
         }
 
         /// - Parameter script: runs in the test's directory.
-        private func watch(running script: String) throws -> ChildProcess {
+        private func watch(_ flags: [String] = [], running script: String) throws -> ChildProcess {
             let command = ["--", "/bin/sh", "-c", "cd \(directory.path); " + script]
-            return try ChildProcess(Program.vikdb, arguments(command), logs: directory.path + "/watch")
+            return try ChildProcess(Program.vikdb, arguments(flags + command), logs: directory.path + "/watch")
         }
 
         private func lines(of watcher: ChildProcess, atLeast count: Int) throws -> [String] {
@@ -74,6 +74,24 @@ extension ProcessTests {
             #expect(run.exit == .code(0))
             #expect(run.output == "{}\n{}\n")
             #expect(run.errors.contains("exited with status 3"))
+        }
+
+        @Test func hungCommandIsReportedThenKilledWithItsDescendantsAndRetried() throws {
+            let script = "[ -e pid ] && exec cat; trap '' TERM; sleep 600 & echo $! >new; mv new pid; wait"
+            let watcher = try watch(["-command-timeout", "1s"], running: script)
+            #expect(try lines(of: watcher, atLeast: 1).first == "{}")
+            #expect(watcher.errors.contains("is still running after 500ms, and newer states wait for it\n"))
+            #expect(watcher.errors.contains("/bin/sh was killed after 1s at entry"))
+            let descendant = TextFile.read(directory.path + "/pid").filter(\.isNumber)
+            try poll(for: "the end of process \(descendant)") {
+                TextFile.read("/proc/\(descendant)/cmdline").isEmpty ? () : nil
+            }
+        }
+
+        @Test func timeLimitWithoutACommandIsRejected() throws {
+            let run = try Finished(Program.vikdb, arguments(["-command-timeout", "1s"]))
+            #expect(run.exit == .code(64))
+            #expect(run.errors.contains("-command-timeout needs a command"))
         }
 
         @Test func commandThatWasMissingGetsTheNewestState() async throws {

@@ -29,8 +29,12 @@ struct WatchCommand: RemoteCommand {
             that line on standard input. The first comes at once, even if there are no keys. Another follows each \
             burst of changes, after 0.1 s without one or 1 s at the latest, unless the state is the same. It never has \
             part of a transaction. A command that fails is retried after 1 to 30 s, or as soon as the state changes. \
+            Newer states wait for a running command, so one that takes 10 s, or half of -command-timeout, is reported. \
             The watch exits with status 5 if the state exceeds 256 MiB, or is not UTF-8 and no encoding is chosen.
             """)
+
+    /// With -state, a command that runs this long is reported.
+    private static let slowCommandTime: Duration = .seconds(10)
 
     @Argument(help: "Watch only keys with this prefix.")
     var prefix: String?
@@ -60,6 +64,14 @@ struct WatchCommand: RemoteCommand {
         transform: FlagValues.number(1...Int.max))
     var limit: Int?
 
+    @Option(
+        name: .both("command-timeout"),
+        help: .value(
+            "time", "Kill a command and its descendants after this long, which counts as a failure. From 100ms to 24h.",
+            default: "no limit"),
+        transform: FlagValues.duration(.milliseconds(100) ... .seconds(86_400)))
+    var commandTimeout: Duration?
+
     @OptionGroup var keys: KeyFlags
 
     @Option(
@@ -78,6 +90,7 @@ struct WatchCommand: RemoteCommand {
         if let since, UInt64(since.prefix { $0 != "@" }) == nil { throw ValidationError("-since is not a valid id") }
         if state, since != nil { throw ValidationError("-state always begins with the current state: omit -since") }
         if state, output == .raw { throw ValidationError("-state prints JSON: omit -output raw") }
+        if commandTimeout != nil, command.isEmpty { throw ValidationError("-command-timeout needs a command after --") }
     }
 
     func run(_ db: VikClient) async throws {
@@ -86,7 +99,8 @@ struct WatchCommand: RemoteCommand {
 
     private func watchState(_ db: VikClient) async throws {
         if command.isEmpty { StandardOutput.endWithReader() }
-        let hook = command.isEmpty ? nil : try WatchHook(Arguments.all.suffix(command.count))
+        let warningTime = min(Self.slowCommandTime, commandTimeout.map { $0 / 2 } ?? Self.slowCommandTime)
+        let hook = command.isEmpty ? nil : try makeHook(warningTime: warningTime)
         let format = StateFormat(keyEncoding: keys.keyEncoding, valueEncoding: keysOnly ? nil : output.encoding)
         try await StateWatch(format).run(try watch(db), hook: hook, limit: limit ?? .max)
     }
@@ -102,7 +116,7 @@ struct WatchCommand: RemoteCommand {
             if output != .text {
                 StandardError.warn("watch", "-output has no effect: a command gets each value as it is")
             }
-            handler = ChangeHandler(try WatchHook(Arguments.all.suffix(command.count)), keys.keyEncoding)
+            handler = ChangeHandler(try makeHook(warningTime: nil), keys.keyEncoding)
         }
         var stream = WatchStream(
             try watch(db).events(initialState: initial), hasValues: !keysOnly, isResumed: since != nil,
@@ -125,6 +139,10 @@ struct WatchCommand: RemoteCommand {
             throw CommandFailure(
                 "\(error.message); use -initial to start from the current state", status: ClusterStatus.rejected)
         }
+    }
+
+    private func makeHook(warningTime: Duration?) throws(CommandFailure) -> WatchHook {
+        try WatchHook(Arguments.all.suffix(command.count), timeLimit: commandTimeout, warningTime: warningTime)
     }
 
     private func watch(_ db: VikClient) throws(CommandFailure) -> VikClient.Watch {

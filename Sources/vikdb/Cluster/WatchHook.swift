@@ -17,14 +17,22 @@ struct WatchHook {
     private static let child = Mutex<pid_t>(0)
 
     private let command: [[UInt8]]
+    private let timeLimit: Duration?
+    private let warningTime: Duration?
     /// Whether the command existed when the watch began. If not, its name is probably misspelled.
     private let hasExisted: Bool
     /// Whether the command has ever started. From then on, any failure to start it is taken to be temporary.
     private var hasStarted: Bool = false
 
     /// From now on, a signal that terminates this process terminates the command and its descendants too.
-    init(_ command: [[UInt8]]) throws(CommandFailure) {
+    ///
+    /// - Parameters:
+    ///   - timeLimit: when to kill a run; nil for never.
+    ///   - warningTime: when to report that a run is holding up the watch; nil for never. It is before `timeLimit`.
+    init(_ command: [[UInt8]], timeLimit: Duration?, warningTime: Duration?) throws(CommandFailure) {
         self.command = command
+        self.timeLimit = timeLimit
+        self.warningTime = warningTime
         hasExisted = (try? Launch.locate(command[0])) != nil
         try Signals.handle([SIGTERM, SIGHUP, SIGINT]) { signal in
             Self.child.withLock { child in
@@ -38,7 +46,7 @@ struct WatchHook {
         }
     }
 
-    /// Runs the command to its end.
+    /// Runs the command to its end, or to its time limit.
     ///
     /// - Throws: ``CommandFailure`` if it cannot be started, and there is no reason to expect that to change.
     nonisolated(nonsending) mutating func run(
@@ -70,10 +78,38 @@ struct WatchHook {
             return .notStarted(LogText.escaped(sentence))
         }
         hasStarted = true
+        let watchdog = Task { [self] in try await supervise(child) }
         let status = await Self.status(of: child)
+        watchdog.cancel()
         guard status != 0 else { return .succeeded }
-        let name = LogText.escaped(String(decoding: command[0], as: UTF8.self))
+        if let limit = try? await watchdog.value {
+            return .failed("\(name) was killed after \(FlagValues.text(ofTime: limit)) at entry \(id)")
+        }
         return .failed("\(name) exited with status \(Launch.exitStatus(status)) at entry \(id)")
+    }
+
+    private var name: String { LogText.escaped(String(decoding: command[0], as: UTF8.self)) }
+
+    /// Warns of a long run, and kills it at the time limit.
+    ///
+    /// - Returns: that limit, if the run was killed.
+    private func supervise(_ process: pid_t) async throws -> Duration? {
+        let start = ContinuousClock.now
+        if let warningTime {
+            try await Task.sleep(until: start + warningTime)
+            let advice = timeLimit == nil ? "; -command-timeout sets a limit" : ""
+            StandardError.write(
+                line: "vikdb watch: \(name) (process \(process)) is still running after "
+                    + "\(FlagValues.text(ofTime: warningTime)), and newer states wait for it\(advice)")
+        }
+        guard let timeLimit else { return nil }
+        try await Task.sleep(until: start + timeLimit)
+        return Self.child.withLock { child in
+            guard child == process else { return nil }
+            // A descendant that survived a milder signal could overwrite the work of the next run.
+            ProcessTree.signal(SIGKILL, toTreeOf: child)
+            return timeLimit
+        }
     }
 
     private static func start(_ launch: Launch) throws(Launch.Failure) -> pid_t {

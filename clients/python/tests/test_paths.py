@@ -54,7 +54,7 @@ def fetch(address, path, headers=None):
 
 def node_behind(proxied, route, turn):
     cluster, address = proxied
-    name = fetch(address, "/health", route.headers(turn))["node_id"]
+    name = fetch(address, "/cluster/status", route.headers(turn))["node_id"]
     (node,) = [node for node in cluster.nodes if node.directory.name == name]
     return node
 

@@ -10,7 +10,7 @@ from collections import deque
 from collections.abc import Callable
 from typing import Protocol
 
-from ._threads import destroy_hub, start_real_thread, unpatched, uses_gevent
+from ._threads import start_real_thread, unpatched, uses_gevent
 
 
 class Job(Protocol):
@@ -76,7 +76,6 @@ class LoopThread:
                     self.is_over = True
                 for job in [*self._new, *self._running.values()]:
                     job._end(error)
-        destroy_hub()
 
     async def _serve(self) -> None:
         while not self.is_over:

@@ -61,7 +61,7 @@ def _finalize_last(sock: socket.socket, owner: object) -> None:
 
 
 class Connection:
-    """Every failure of the network is an OSError. After one, or after a cancellation, the owner must close the connection."""
+    """A network failure is an OSError. After any error or a cancellation, the owner must close the connection."""
 
     def __init__(self, endpoint: Endpoint, sock: socket.socket, runtime: Runtime) -> None:
         self.endpoint = endpoint

@@ -40,12 +40,6 @@ def start_real_thread(work: Callable[[], None], name: str) -> threading.Thread |
     return thread
 
 
-def destroy_hub() -> None:
-    """gevent gives each thread that uses sockets a hub, whose descriptors would stay open after the thread."""
-    if uses_gevent():
-        sys.modules["gevent"].get_hub().destroy(destroy_loop=True)
-
-
 class _ThreadWaiter:
     def __init__(self) -> None:
         self._signals = queue.SimpleQueue[None]()

@@ -92,6 +92,8 @@ extension VikClient {
     ///
     /// If a node fails, the watch resumes at another, and it waits out outages of any length. It fails with
     /// ``VikError/Code/gone`` if it has fallen so far behind that the changes are no longer kept.
+    ///
+    /// An iterator that has thrown `CancellationError`, as after a timeout, continues without a gap in another task.
     public struct Watch: AsyncSequence, Sendable {
         fileprivate let client: VikClient
         fileprivate let filter: String
@@ -114,8 +116,7 @@ extension VikClient {
             fileprivate var pending: ArraySlice<Change> = []
 
             public nonisolated(nonsending) mutating func next() async throws -> Change? {
-                // Asking for an event then ends the iteration.
-                if Task.isCancelled { pending = [] }
+                try Task.checkCancellation()
                 while pending.isEmpty, let event = try await events.next() {
                     if case .changes(let changes, _) = event { pending = changes[...] }
                 }
@@ -152,16 +153,17 @@ extension VikClient {
             package nonisolated(nonsending) mutating func nextLine() async throws -> (json: ByteBuffer, event: Event?)?
             {
                 guard !hasFailed else { return nil }
+                try Task.checkCancellation()
+                var reader = self.reader.take()
+                defer { if !hasFailed { self.reader = reader } }
                 do {
-                    try Task.checkCancellation()
-                    var reader = try reader.take() ?? source.makeReader()
-                    let line = try await reader.next()
-                    let event = try event(line.content, at: reader.position)
-                    self.reader = reader
-                    return (line.text, event)
+                    if reader == nil { reader = try source.makeReader() }
+                    guard let line = try await reader?.next() else { return nil }
+                    return (line.text, try event(line.content, at: reader?.position))
                 } catch {
-                    hasFailed = true
-                    throw VikClient.publicError(error)
+                    let failure = VikClient.publicError(error)
+                    hasFailed = !(failure is CancellationError)
+                    throw failure
                 }
             }
 

@@ -177,8 +177,16 @@ public struct VikClient: Sendable {
     ) async throws(StreamFailure) -> NodeConnection {
         switch pool {
         case .success(let pool):
-            return try await pool.dialer.openStream(
-                path, at: target, connectLimit: connectLimit, responseLimit: responseLimit)
+            let router = pool.dedicatedRouter()
+            do throws(StreamFailure) {
+                return try await pool.dialer.openStream(
+                    path, at: target, route: router.proxyRoute, connectLimit: connectLimit, responseLimit: responseLimit
+                )
+            } catch {
+                // The caller has no other endpoint to retry at, but a proxy has other nodes.
+                if router.endpoints.count == 1 { pool.moveOn() }
+                throw error
+            }
         case .failure(let error): throw .notConnected(ConnectionError("\(error)"))
         }
     }

@@ -41,6 +41,17 @@ import VikTestSupport
         #expect(names.lookups.withLock { $0.count { $0 == "slow.test" } } == 1)
     }
 
+    @Test func slowLookupStartsThoseOfTheOtherEndpoints() async throws {
+        let node = try PlayedNode { _, _ in .ok }
+        let names = NameServer()
+        names.blocked.withLock { $0 = ["slow.test"] }
+        defer { names.release.signal() }
+        var db = names.client(["slow.test", "second.test", "third.test"].map { "http://\($0):\(node.target.port)" })
+        db.attemptTimeouts.maxAttempt = .milliseconds(200)
+        _ = try await db.get("a")
+        try await eventually("the third name's lookup") { names.lookups.withLock { $0.contains("third.test") } }
+    }
+
     @Test func timeoutErrorNamesTheSlowDNSLookup() async throws {
         let names = NameServer()
         names.blocked.withLock { $0 = ["slow.test"] }

@@ -39,6 +39,29 @@ import VikTestSupport
         #expect(error?.code == .gone)
     }
 
+    @Test(.tags(.realTime)) func cancelledWaitLeavesAWatchAtItsPosition() async throws {
+        let node = try PlayedNode { _, number in
+            number == 1 ? .silence : .text(.ok, #"{"type":"progress","id":\#(number + 5)}"# + "\n")
+        }
+        let waiting = Task {
+            var events = VikClient.patient([node.url]).watch(key: "a").events().makeAsyncIterator()
+            _ = try await events.next()
+            do {
+                _ = try await events.next()
+                Issue.record("the wait was not cancelled")
+            } catch is CancellationError {}
+            nonisolated(unsafe) let rest = events
+            return try await Task {
+                var events = rest
+                return try await events.next()
+            }.value
+        }
+        try await eventually("the second stream") { node.targets.count >= 2 }
+        waiting.cancel()
+        #expect(try await waiting.value == .progress(.init(version: 7)))
+        #expect(node.targets.last?.contains("since=5") == true)
+    }
+
     @Test func watchWorksWithNodesThatRejectTheProgressParameter() async throws {
         let node = try PlayedNode { target, _ in
             target.contains("progress=")

@@ -43,10 +43,19 @@ package final class HostResolver: Sendable {
         throw ConnectionError(isPending ? "the name lookup timed out" : "the name cannot be resolved")
     }
 
+    /// Starts the first lookups of these hosts, so that slow ones overlap instead of each taking an attempt's time.
+    func prefetch(_ hosts: [String]) {
+        for host in hosts where Platform.address(literal: host) == nil {
+            guard names.withLock({ $0[host]?.addresses.isEmpty ?? true }) else { continue }
+            // At the limit of names, the attempt that needs this one reports the error.
+            _ = try? join(lookupOf: host, nil)
+        }
+    }
+
     /// Starts a lookup unless one is in progress.
     ///
     /// - Returns: whether the name was resolved before.
-    private func join(lookupOf host: String, _ wakeup: Wakeup) throws(ConnectionError) -> Bool {
+    private func join(lookupOf host: String, _ wakeup: Wakeup?) throws(ConnectionError) -> Bool {
         try names.withLock { names throws(ConnectionError) in
             if names[host] == nil, names.count >= Self.maxNames {
                 names = names.filter { $0.value.waiters != nil }
@@ -57,7 +66,7 @@ package final class HostResolver: Sendable {
                 // A new serial queue gets a thread even when those of the global queues are all blocked.
                 DispatchQueue(label: "vikdb.resolver").async { self.finish(host, self.lookUp(host)) }
             }
-            names[host]?.waiters?[ObjectIdentifier(wakeup)] = wakeup
+            if let wakeup { names[host]?.waiters?[ObjectIdentifier(wakeup)] = wakeup }
             return names[host]?.addresses.isEmpty == false
         }
     }

@@ -50,11 +50,13 @@ package final class NodeConnection: Sendable {
     static let maxBodyBytes = 64 << 20
 
     let target: APITarget
+    /// The ``ProxyRoute`` label of all its requests.
+    let route: String?
     private let token: SharedToken?
     private let channel: any Channel
     private let inbox: Inbox
 
-    init(to target: APITarget, _ dialer: Dialer, _ limit: WaitLimit) async throws(ConnectionError) {
+    init(to target: APITarget, route: String?, _ dialer: Dialer, _ limit: WaitLimit) async throws(ConnectionError) {
         guard !target.isSecure || dialer.trust != nil else { throw ConnectionError("\(target) needs TLS settings") }
         let inbox = Inbox(on: dialer.group.next())
         let end = limit.end
@@ -91,6 +93,7 @@ package final class NodeConnection: Sendable {
             throw ConnectionError("cannot connect to \(target): \(inbox.failure ?? "timed out")")
         }
         self.target = target
+        self.route = route
         self.channel = channel
         self.inbox = inbox
         token = dialer.token
@@ -119,6 +122,7 @@ package final class NodeConnection: Sendable {
         var head = HTTPRequestHead(
             version: .http1_1, method: HTTPMethod(rawValue: request.method.rawValue), uri: request.path)
         head.headers.add(name: "Host", value: target.address)
+        if let route { head.headers.add(name: "Vik-Route", value: route) }
         if let token { head.headers.add(name: "Authorization", value: "Bearer \(token.value)") }
         for (name, value) in request.fields { head.headers.add(name: name, value: value) }
         if let body = request.body {

@@ -12,6 +12,8 @@ struct RequestRouter: Sendable {
     struct Route: Equatable {
         /// The endpoint to try first.
         var position = 0
+        /// Counts the failures that led here. A proxy takes another node for each turn.
+        var turn: Int = 0
         /// The node that this endpoint last redirected to.
         var shortcut: APITarget?
         /// Whether followers forward writes instead of redirecting them.
@@ -101,8 +103,11 @@ struct RequestRouter: Sendable {
     /// Makes the next endpoint the first to try.
     mutating func moveOn() {
         route.position = (route.position + 1) % endpoints.count
+        route.turn += 1
         route.shortcut = nil
     }
+
+    var proxyRoute: String? { ProxyRoute.label(turn: route.turn, endpointCount: endpoints.count) }
 
     /// How long the first node may be silent, so that there is time left for others.
     func firstAttempt(within timeout: Duration) -> Duration { min(maxAttempt, max(timeout / 4, Self.minAttempt)) }
@@ -121,7 +126,9 @@ struct RequestRouter: Sendable {
         var call = Call(
             idempotencyKey: request.idempotencyKey, deadline: isStrict ? deadline : nil,
             silence: isStrict ? firstAttempt(within: deadline - start) : maxAttempt)
-        if let end = route.forwardsUntil, end <= start { route = Route(position: route.position, forwards: false) }
+        if let end = route.forwardsUntil, end <= start {
+            route = Route(position: route.position, turn: route.turn, forwards: false)
+        }
         let mayChooseKey = choosesIdempotencyKeys && start >= keylessUntil
         if call.idempotencyKey == nil, request.isRoutedByClient, mayChooseKey {
             call.idempotencyKey = Self.randomIdempotencyKey()
@@ -137,9 +144,12 @@ struct RequestRouter: Sendable {
         attempts: while !call.isOver {
             let now = Instant.now
             call.remaining = max(deadline - now, maxAttempt)
-            call.isLast = schedule.hasTriedOthers && !isStrict
+            // A single endpoint may be a proxy with a frozen node. A write finds that out by its probe.
+            let mayTryAnotherNode = schedule.failures == 0 && request.isPatient && !request.isWrite
+            call.isLast = schedule.hasTriedOthers && !isStrict && !mayTryAnotherNode
             let timeForElection = min((deadline - start) / 2, maxAttempt)
             call.isLate = schedule.hasTriedOthers && now - start >= timeForElection
+            var isOverloaded = false
             switch try await attempt(request, &call) {
             case .responded(let response) where response.status == 410 && request.readsHistory: gone = response
             case .responded(let response):
@@ -156,6 +166,7 @@ struct RequestRouter: Sendable {
             case .busy(let response):
                 if !request.isPatient { return response }
                 busy = response
+                isOverloaded = response.status == 429
                 if request.isWrite, response.leavesOutcomeOpen { call.isLost = true }
                 reason = "\(endpoint) cannot serve it yet"
             case .failed(let why), .misdirected(let why):
@@ -168,9 +179,12 @@ struct RequestRouter: Sendable {
             let attemptTime = Instant.now - now
             // The request itself may be slow, wherever it goes, so the next node gets longer.
             if isStrict, attemptTime >= call.silence { call.silence *= 2 }
+            if attemptTime >= Self.suspiciousSilence { dialer.resolver.prefetch(endpoints.map(\.host)) }
             if Task.isCancelled, attemptTime < Self.suspiciousSilence { break }
             let step = schedule.fail(at: .now, isTemporary: request.isPatient)
             route.position = schedule.position
+            // New connections would only add to an overload.
+            if !isOverloaded { route.turn += 1 }
             route.shortcut = nil
             if gone != nil, schedule.hasTriedAll { break }
             switch step {
@@ -313,12 +327,13 @@ struct RequestRouter: Sendable {
         to target: APITarget, probes: Bool, _ call: Call
     ) async throws(ConnectionError) -> NodeConnection {
         let connection: NodeConnection
-        if let idle = self.connection.take(), idle.target == target, idle.isOpen {
+        // Behind a load balancer, a connection from before another's failure may lead to the same node.
+        if let idle = self.connection.take(), idle.target == target, idle.route == proxyRoute, idle.isOpen {
             if clusterHasIdempotencyKeys != nil, .now - lastResponse < Self.maxIdle { return idle }
             connection = idle
         } else {
             let timeout = target == endpoint ? call.silence : min(call.silence, Self.maxDetour)
-            connection = try await NodeConnection(to: target, dialer, call.limit(timeout))
+            connection = try await NodeConnection(to: target, route: proxyRoute, dialer, call.limit(timeout))
             hasConnected = true
         }
         guard probes else { return connection }

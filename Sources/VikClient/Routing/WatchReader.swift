@@ -25,6 +25,8 @@ struct WatchReader: Sendable {
     private let maxAttempt: Duration
     private let isStrict: Bool
     private var current: Int
+    /// As in ``RequestRouter/Route``.
+    private var turn: Int
     private var connection: NodeConnection?
     /// The cluster of the current stream, which may differ from that of ``position`` until a reset.
     private var cluster: String?
@@ -44,6 +46,7 @@ struct WatchReader: Sendable {
         endpoints = router.endpoints
         dialer = pool.dialer
         current = router.route.position
+        turn = router.route.turn
         observer = pool.observer
         self.query = query
         self.position = position
@@ -83,6 +86,7 @@ struct WatchReader: Sendable {
             connection.take()?.close()
             dialer.logger?.debug("watch interrupted", metadata: ["endpoint": "\(endpoints[current])"])
             current = (current + 1) % endpoints.count
+            turn += 1
             if let pause, pause > .zero {
                 try? await Task.sleep(for: min(pause, Self.maxRetryDelay))
             } else {
@@ -120,6 +124,7 @@ struct WatchReader: Sendable {
         // A node that has just installed a snapshot has no old entries, but others may.
         var endpointsWithoutEntries: Set<Int> = []
         var reason = "cancelled"
+        var hasWarned = false
         var schedule = RetrySchedule(
             endpointCount: endpoints.count, first: current, deadline: hasBegun ? nil : deadline,
             triesEveryEndpoint: !isStrict)
@@ -156,9 +161,15 @@ struct WatchReader: Sendable {
             }
             let step = schedule.fail(at: .now)
             current = schedule.position
+            turn += 1
+            dialer.resolver.prefetch(endpoints.map(\.host))
             if step == .giveUp { break }
             guard case .pause(let duration) = step else { continue }
             observer(.retrying(VikError(.unavailable, reason)))
+            if hasBegun, !hasWarned, Instant.now >= deadline, !Task.isCancelled {
+                dialer.logger?.warning("a watch has lost the cluster, and keeps trying: \(reason)")
+                hasWarned = true
+            }
             await dialer.pause(duration, notBeyond: limit.deadline)
         }
         throw VikError(.unavailable, reason)
@@ -207,8 +218,9 @@ struct WatchReader: Sendable {
     }
 
     private mutating func open(_ path: String, _ limit: WaitLimit) async throws(StreamFailure) {
+        let route = ProxyRoute.label(turn: turn, endpointCount: endpoints.count)
         connection = try await dialer.openStream(
-            path, at: endpoints[current], connectLimit: limit, responseLimit: limit)
+            path, at: endpoints[current], route: route, connectLimit: limit, responseLimit: limit)
         hasBegun = true
         received = ByteBuffer()
         searched = 0

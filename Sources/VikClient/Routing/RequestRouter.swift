@@ -1,4 +1,5 @@
 import Logging
+import NIOCore
 import NIOHTTP1
 
 /// Sends one request at a time to whichever node of a cluster can serve it. Copies share a connection, so only one copy

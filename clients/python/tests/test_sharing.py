@@ -1,16 +1,17 @@
 """What the blocks of one client share: a thread, connections, and a queue for each lock."""
 
 import asyncio
+import json
 import threading
 import time
 
 import pytest
-from support import HANG_UP, PATIENCE, eventually, tickets
+from support import HANG_UP, PATIENCE, eventually, success, tickets
 
 import vikdb
-from vikdb import _lock_queue, _turnstile
+from vikdb import _keeper, _lock_queue, _turnstile
 from vikdb._connection import Connection
-from vikdb._turnstile import Turnstile
+from vikdb._turnstile import Lane, Turnstile
 
 
 def background_threads():
@@ -90,6 +91,28 @@ async def test_a_place_that_is_handed_to_a_cancelled_task_goes_to_the_next():
     first.cancel()
     assert await second
     assert not await turnstile.enter(deadline=0)
+
+
+async def test_waiting_renewals_share_a_request_that_does_not_count_for_an_ended_lease(fake_node, monkeypatch):
+    monkeypatch.setattr(_turnstile, "MAX_BACKGROUND_REQUESTS", 1)
+    node = fake_node(success(gone=[]), success(gone=[4]))
+    router = vikdb.AsyncClient(node.url)._router.branch(max_silence=PATIENCE)
+    granted_at = _keeper.now() - 3000
+    keepers = [_keeper.LeaseKeeper(router, lease, 6000, granted_at) for lease in range(1, 6)]
+    results = await asyncio.gather(*(keeper._renew() for keeper in keepers), return_exceptions=True)
+    assert [json.loads(request.body)["ids"] for request in node.requests] == [[1], [2, 3, 4, 5], [4]]
+    assert [keeper.id for keeper in keepers if keeper._renewed_at == granted_at] == [4]
+    assert [isinstance(result, vikdb.LeaseLost) for result in results] == [False, False, False, True, False]
+
+
+async def test_the_wait_behind_other_blocks_does_not_age_a_new_lease(fake_node, monkeypatch):
+    monkeypatch.setattr(_turnstile, "MAX_BACKGROUND_REQUESTS", 1)
+    router = vikdb.AsyncClient(fake_node(success(id=1)).url, timeout=PATIENCE)._router.branch(lane=Lane.STEPS)
+    with await router.take_place(Lane.STEPS):
+        grant = asyncio.create_task(_keeper.LeaseKeeper.grant(router, 600))
+        await asyncio.sleep(0.01)
+        admitted_at = _keeper.now()
+    assert (await grant)._renewed_at >= admitted_at
 
 
 def test_a_key_beyond_the_limit_of_polls_is_still_watched(db, key, monkeypatch):

@@ -1,10 +1,12 @@
 """Keeps a lease alive, and knows until when it is certain to be valid."""
 
 import asyncio
+import itertools
 
 from ._clock import now
-from ._errors import AccessDenied, Error, LeaseLost, LeaseNotFound, Unavailable
+from ._errors import AccessDenied, Error, LeaseLost, Unavailable
 from ._log import logger
+from ._messages import Request, encode
 from ._operations import Operations
 from ._retry import Backoff
 from ._router import Router
@@ -22,6 +24,8 @@ EXPIRY = 0.99
 REVOCATION_TIME = 3.0
 # asyncio's timers stand still while the machine is suspended, so long sleeps are taken in steps.
 MAX_SLEEP = 1.0
+# The most leases that one request renews.
+MAX_BATCH = 100
 
 
 class LeaseKeeper:
@@ -38,8 +42,13 @@ class LeaseKeeper:
         # The grant leaves a connection in the reserve, for the renewals and the revocation.
         router = router.branch(uses_reserve=True)
         deadline = now() + router.timeout
-        while (sent := now()) < deadline:
-            lease = await Operations(router.branch(timeout=timeout)).grant_lease(ttl)
+        while (began := now()) < deadline:
+            limited = router.branch(timeout=timeout)
+            # The wait behind other blocks counts towards the timeout, but does not age the lease.
+            with await limited.take_place(Lane.STEPS):
+                sent = now()
+                rest = limited.without_lane().branch(timeout=began + limited.timeout - sent)
+                lease = await Operations(rest).grant_lease(ttl)
             # A grant that had to wait for an election may have used up most of its time.
             if now() - sent <= ttl / 2:
                 return cls(router, lease, ttl, sent)
@@ -62,6 +71,10 @@ class LeaseKeeper:
         """The seconds until work that depends on the lease must stop, unless it is renewed."""
         return self._time_at(GIVE_UP) - now()
 
+    @property
+    def _is_due(self) -> bool:
+        return now() >= self._time_at(RENEWAL_DUE)
+
     async def keep_alive(self) -> None:
         """Raises LeaseLost, unless it is cancelled first."""
         while True:
@@ -79,26 +92,46 @@ class LeaseKeeper:
             logger.warning("could not revoke lease %d, so its keys stay until it expires: %s", self.id, error)
 
     async def _renew(self) -> None:
-        # One frozen node must not cost the lease.
-        max_silence = min(self._router.max_silence, self._ttl / 10)
+        """Leases that wait for their turn share a request, so that any number of them is renewed in time."""
+        due = self._router.asyncio.due_leases()
         backoff = Backoff()
         reason = "in time"
+        previous = self._renewed_at
         deadline = self._time_at(GIVE_UP)
-        while (sent := now()) < deadline:
-            router = self._router.branch(timeout=deadline - sent, max_silence=max_silence, lane=Lane.RENEWALS)
+        batch_size = MAX_BATCH
+        while self._renewed_at == previous:
+            if (rest := deadline - now()) <= 0:
+                raise LeaseLost(f"the lease could not be renewed {reason}")
             try:
-                await Operations(router).renew_lease(self.id)
-            except LeaseNotFound:
-                raise LeaseLost("the lease was ended") from None
+                due[self] = None
+                with await self._router.branch(timeout=rest).take_place(Lane.RENEWALS):
+                    if self._renewed_at == previous:
+                        others = (other for other in due if other is not self and other._is_due)
+                        await self._send_renewal([self, *itertools.islice(others, batch_size - 1)], deadline)
+            except LeaseLost:
+                raise
             except Error as error:
                 # Even a denial is retried, because the token's file may be about to change.
                 reason = f"({error})" if isinstance(error, AccessDenied) else "in time"
+                # Another lease may have caused it.
+                batch_size = 1
                 await asyncio.sleep(min(backoff.next(), deadline - now()))
-                continue
-            if self.is_valid:
-                self._renewed_at = sent
-                return
-        raise LeaseLost(f"the lease could not be renewed {reason}")
+            finally:
+                due.pop(self, None)
+
+    async def _send_renewal(self, keepers: list["LeaseKeeper"], deadline: float) -> None:
+        """Raises LeaseLost if this lease has ended. The others learn that from their own requests."""
+        sent = now()
+        # One frozen node must not cost the lease.
+        max_silence = min(self._router.max_silence, self._ttl / 10)
+        router = self._router.without_lane().branch(timeout=deadline - sent, max_silence=max_silence)
+        body = encode({"ids": [keeper.id for keeper in keepers]})
+        gone = (await router.send(Request("POST", "/lease/renew", body, is_write=True))).fields["gone"]
+        if self.id in gone:
+            raise LeaseLost("the lease was ended")
+        for keeper in keepers:
+            if keeper.id not in gone and keeper.is_valid:
+                keeper._renewed_at = max(keeper._renewed_at, sent)
 
     def _time_at(self, fraction: float) -> float:
         return self._renewed_at + fraction * self._ttl

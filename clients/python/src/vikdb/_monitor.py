@@ -93,9 +93,9 @@ async def confirm_until_change(router: Router, entry: Entry, ttl: float) -> Entr
         nonlocal confirmed_at
         while True:
             await asyncio.sleep(READ_INTERVAL * ttl)
-            sent = now()
             with contextlib.suppress(Error):
                 with await router.take_place(Lane.CHECKS):
+                    sent = now()
                     current = await _read_from_any(reader, entry.key, READ_SILENCE * ttl, MAX_CONCURRENT_READS)
                 if current is None or current.version != entry.version:
                     return current

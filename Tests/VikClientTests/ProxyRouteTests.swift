@@ -36,13 +36,32 @@ import VikTestSupport
     }
 
     /// The command line gives its last endpoint all the remaining time.
-    @Test(.tags(.realTime)) func silentNodeDoesNotGetACommandsWholeTimeout() async throws {
-        let proxy = try PlayedNode { _, number in number == 0 ? .silence : .ok }
+    @Test(.tags(.realTime), arguments: [0, 1])
+    func silentNodeDoesNotGetACommandsWholeTimeout(rejections: Int) async throws {
+        let proxy = try PlayedNode { _, number in
+            if number < rejections { return .rejection("not_applied", code: "no_leader") }
+            return number == rejections ? .silence : .ok
+        }
         var configuration = VikClient.Configuration()
         configuration.triesEveryEndpoint = true
         var db = VikClient([proxy.url], timeout: .seconds(30), configuration: configuration)
         db.attemptTimeouts.maxAttempt = .milliseconds(100)
         #expect(try await db.get("a")?.version == 7)
+    }
+
+    @Test func lockIsPolledOnTheRouteThatItsClientHasLearned() async throws {
+        let proxy = try PlayedNode(level: 4) { path, _ in
+            if path.hasPrefix("/lease") { return .text(.ok, #"{"id":5,"deleted":0,"gone":[]}"#) }
+            if path.hasPrefix("/kv/range") { return .text(.ok, #"{"items":[]}"#) }
+            return path.contains("wait=") ? .silence : .ok
+        }
+        let db = VikClient.patient([proxy.url])
+        _ = try await db.get("a")
+        db.moveOn()
+        try await db.withLock("a") { _ in
+            try await eventually("the poll") { proxy.targets.contains { $0.contains("wait=") } }
+        }
+        #expect(try turns(at: proxy).dropFirst().allSatisfy { $0 > 0 })
     }
 
     @Test func connectionIsNotReusedAfterAnotherHasFailed() async throws {

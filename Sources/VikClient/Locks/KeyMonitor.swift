@@ -22,7 +22,10 @@ struct KeyMonitor {
         let first = router.route.position
         routers = (0..<min(count, 2)).map { half in
             let endpoints = stride(from: half, to: count, by: 2).map { router.endpoints[(first + $0) % count] }
-            return RequestRouter(endpoints, router.dialer)
+            var poller = RequestRouter(endpoints, router.dialer)
+            // Behind a proxy, the first turn may lead to a node that the client has given up.
+            poller.route.turn = router.route.turn
+            return poller
         }
     }
 

@@ -72,6 +72,8 @@ struct RequestRouter: Sendable {
         var isLast = false
         /// Whether more time has passed than an election takes.
         var isLate = false
+        /// Whether a node has got the request, and has then been silent for as long as it may.
+        var hasMetSilence: Bool = false
 
         var isStrict: Bool { deadline != nil }
         var isOver: Bool {
@@ -146,7 +148,7 @@ struct RequestRouter: Sendable {
             let now = Instant.now
             call.remaining = max(deadline - now, maxAttempt)
             // A single endpoint may be a proxy with a frozen node. A write finds that out by its probe.
-            let mayTryAnotherNode = schedule.failures == 0 && request.isPatient && !request.isWrite
+            let mayTryAnotherNode = endpoints.count == 1 && !call.hasMetSilence && request.isPatient && !request.isWrite
             call.isLast = schedule.hasTriedOthers && !isStrict && !mayTryAnotherNode
             let timeForElection = min((deadline - start) / 2, maxAttempt)
             call.isLate = schedule.hasTriedOthers && now - start >= timeForElection
@@ -297,6 +299,7 @@ struct RequestRouter: Sendable {
         let canRetry = routed.mayRepeat || key != nil
         let canMoveOn = canRetry && !call.isLast
         let silence = canMoveOn ? call.silence + request.pollTime : call.remaining
+        let sent = Instant.now
         do throws(ConnectionError) {
             let response = try await connection.exchange(request, call.limit(silence))
             lastResponse = .now
@@ -308,6 +311,7 @@ struct RequestRouter: Sendable {
                 throw .lost("\(error)")
             }
             if request.isWrite { call.isLost = true }
+            if .now - sent >= silence { call.hasMetSilence = true }
             return .failure(error)
         }
     }

@@ -53,8 +53,11 @@ struct ClusterCompletion {
         try await checkIsSameCluster(members, db)
         try update { $0.observe(members) }
         let links = await LinkSurvey.take(db)
+        // A node of an earlier version never reports its links.
+        let areLinksUp = links.isComplete || (links.problems.isEmpty && !links.notes.isEmpty)
+        warnings = links.notes + links.warnings
         // While a link is down, the cluster may depend on every node that runs.
-        let needed: Set<String> = links.isComplete ? [] : Set(probes.statuses.keys)
+        let needed: Set<String> = areLinksUp ? [] : Set(probes.statuses.keys)
         if let change = inventory.nextChange(members, waiting: probes.waiting, keeping: needed) {
             try await make(change, db)
             return ["the members are changing"]
@@ -64,7 +67,7 @@ struct ClusterCompletion {
         if !links.problems.isEmpty, case .remove(let name)? = inventory.nextChange(members, waiting: [], keeping: []) {
             obstacles.append("\(name) stays a member until all links are up; if it is the cause, stop it")
         }
-        if obstacles.isEmpty, !links.isComplete { obstacles.append("not every member has reported its links yet") }
+        if obstacles.isEmpty, !areLinksUp { obstacles.append("not every member has reported its links yet") }
         return obstacles
     }
 
@@ -154,7 +157,8 @@ struct ClusterCompletion {
         let hasTokens = try await !db.tokens().isEmpty
         if inventory.isSecured, hasTokens { return try await checkAccess(db) }
         if inventory.isSecured {
-            warnings = ["the cluster had no access tokens. Unless you deleted them, it was founded again and is empty"]
+            warnings.append(
+                "the cluster had no access tokens. Unless you deleted them, it was founded again and is empty")
         }
         try update { $0.isSecured = false }
         try await createAdminToken(db)
@@ -180,7 +184,6 @@ struct ClusterCompletion {
 
     /// The operator may have changed the mode or the admin token since they were set up, and that is not undone.
     private mutating func checkAccess(_ db: VikClient) async throws {
-        warnings = []
         if try await db.tokenMode() != .enforce {
             warnings.append("the cluster is open to any client; to close it, run: vikdb token mode enforce")
         }

@@ -137,7 +137,8 @@ struct ClusterCommand: ParsableCommand {
     var runs = 1
     @Option(
         help: ArgumentHelp(
-            "Also write the report to this file as JSON. With -, it goes to standard output, and the text to standard error.",
+            "Also write the report to this file as JSON. With -, it goes to standard output, and the text to "
+                + "standard error.",
             valueName: "file"))
     var json: String?
     @Option(

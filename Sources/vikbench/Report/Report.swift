@@ -115,7 +115,8 @@ struct Report: Sendable {
                 + "the next put was acknowledged, median \(decimal(failovers.median, 0)) ms, at most "
                 + "\(decimal(failovers.max, 0)) ms",
             "  each in ms: " + failovers.all.map { decimal($0, 0) }.joined(separator: " "),
-            "  puts meanwhile: \(counted(failovers.notApplied, "attempt")) not applied, \(grouped(failovers.unknown)) unknown",
+            "  puts meanwhile: \(counted(failovers.notApplied, "attempt")) not applied, "
+                + "\(grouped(failovers.unknown)) unknown",
             "  by cause: \((failovers.failedAttempts ?? FailureCounts()).text)",
         ]
     }

@@ -144,10 +144,11 @@ final class SetupDirectory {
         guard let authority = CertificateAuthority(.init(certificate: certificate, key: key)) else {
             throw CommandFailure("\(path(Self.authorityKeyFile)) is not the key of \(path(SetupFiles.authority))")
         }
-        guard authority.validity.contains(time(nil)) else {
+        let validity = authority.validity
+        guard validity.contains(time(nil)) else {
             throw CommandFailure(
-                "\(path(SetupFiles.authority)) is valid from \(CertificateValidity.date(authority.validity.lowerBound)) "
-                    + "to \(CertificateValidity.date(authority.validity.upperBound)). Check this machine's clock, or "
+                "\(path(SetupFiles.authority)) is valid from \(CertificateValidity.date(validity.lowerBound)) "
+                    + "to \(CertificateValidity.date(validity.upperBound)). Check this machine's clock, or "
                     + "run: \(renewAuthorityCommand)")
         }
         return authority

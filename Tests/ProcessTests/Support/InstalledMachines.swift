@@ -53,8 +53,8 @@ final class InstalledMachines {
         let mounts =
             "mount --bind \(root)/etc /etc && mount --bind \(root)/lib /var/lib && mount --bind \(root)/run /run"
         let namespace = try network.prefix(number).joined(separator: " ")
-        return
-            "\(namespace) env -u VIKDB_ENDPOINTS PATH=\(root)/bin:\"$PATH\":/usr/sbin sh -c '\(mounts) && exec \"$@\"' sh"
+        let environment = "env -u VIKDB_ENDPOINTS PATH=\(root)/bin:\"$PATH\":/usr/sbin"
+        return "\(namespace) \(environment) sh -c '\(mounts) && exec \"$@\"' sh"
     }
 
     /// The words that run a command on a machine as the service's user. The build may be in a private directory, so

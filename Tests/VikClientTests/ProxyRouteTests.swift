@@ -1,3 +1,4 @@
+import NIOHTTP1
 import Testing
 import VikClient
 import VikTestSupport

@@ -62,7 +62,8 @@ extension ProcessTests {
             try network.makeFirewallStateful(of: 1)
             let cluster = try Self.startCluster(in: network)
             defer { extendLifetime(cluster) }
-            let (sender, receiver) = (cluster.nodes[2], cluster.nodes[1])
+            let sender = cluster.nodes[2]
+            let receiver = cluster.nodes[1]
             try network.block(port: Self.replicationPort, of: 1, from: 2)
             // The sender's status crosses the link, which proves that its connections still work.
             try poll(for: "a relayed status") {

@@ -54,7 +54,8 @@ import VikClient
         }
 
         private func peer(_ peer: Int, of node: Int) -> [String: Any] {
-            let (outgoing, incoming) = (causes[[node, peer]], causes[[peer, node]])
+            let outgoing = causes[[node, peer]]
+            let incoming = causes[[peer, node]]
             let up: [String: Any] = ["connected": true]
             var fields: [String: Any] = [
                 "member_id": "\(peer)", "address": "host\(peer):1", "outgoing": up, "incoming": up,

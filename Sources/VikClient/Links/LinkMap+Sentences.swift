@@ -73,7 +73,8 @@ extension LinkMap {
         let voterCount = nodes.count(where: \.isVoter)
         guard voterCount > 0 else { return nil }
         let losses = smallestFatalLosses
-        let (spare, usual) = (losses[0].count - 1, (voterCount - 1) / 2)
+        let spare = losses[0].count - 1
+        let usual = (voterCount - 1) / 2
         if spare == usual { return nil }
         if spare < 0 { return "The voters that respond cannot elect a leader." }
         if spare == 0 { return "Losing \(Self.list(losses.map { $0[0].label }, "or")) would stop the cluster." }

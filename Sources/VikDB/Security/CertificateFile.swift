@@ -39,6 +39,14 @@ enum CertificateFile {
     }
 }
 
+extension PeerCertificate {
+    /// The first certificate in a PEM file; nil if there is none, or the file is damaged.
+    package init?(pem: [UInt8]) {
+        guard let first = try? CertificateFile.certificates(pem, orThrow: .noCertificate).first else { return nil }
+        self.init(first.der)
+    }
+}
+
 /// A problem with a certificate, key or CA file.
 package enum CredentialsError: Error, CustomStringConvertible {
     case noCertificate

@@ -131,12 +131,6 @@ package struct PeerCertificate: Sendable {
         self.bytes = bytes
     }
 
-    /// The first certificate in a PEM file; nil if there is none, or the file is damaged.
-    package init?(pem: [UInt8]) {
-        guard let first = try? CertificateFile.certificates(pem, orThrow: .noCertificate).first else { return nil }
-        bytes = first.der
-    }
-
     /// The host names and IP addresses that it is valid for.
     package var hosts: [String] { ParsedCertificate(der: bytes)?.hosts ?? [] }
 

@@ -145,14 +145,6 @@ final class JoinRounds {
         return nil
     }
 
-    /// Quotes `text` as a single shell word.
-    static func word(_ text: String) -> String {
-        let isPlain = text.utf8.allSatisfy { byte in
-            (UInt8(ascii: "a")...UInt8(ascii: "z")).contains(byte | 0x20) || "0123456789.:-_".utf8.contains(byte)
-        }
-        return isPlain ? text : "'" + text.replacing("'", with: "'\\''") + "'"
-    }
-
     /// Logs, once, the command with which an operator adds this node.
     private func tellOperator(ownHost: String?) {
         guard !hasToldOperator else { return }
@@ -162,7 +154,7 @@ final class JoinRounds {
         logger.notice(
             """
             the cluster does not know this node yet; it waits until somebody adds it, on the machine of any member: \
-            vikdb add \(Self.word(request.nodeName)) \(Self.word(address))
+            vikdb add \(request.nodeName.shellQuoted) \(address.shellQuoted)
             """)
     }
 }

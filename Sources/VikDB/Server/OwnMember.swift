@@ -162,8 +162,8 @@ extension AddressSource {
         return AddressSource(
             name: "the recorded address of \(nodeName)",
             advice: """
-                If only this machine has a new address, run "vikdb add \(JoinRounds.word(nodeName)) \(new)" at a \
-                running member, and start this node with -new-addresses \(JoinRounds.word("\(address)"))=\(new); with \
+                If only this machine has a new address, run "vikdb add \(nodeName.shellQuoted) \(new)" at a \
+                running member, and start this node with -new-addresses \(address.description.shellQuoted)=\(new); with \
                 TLS, its certificates must name NEW-HOST. If all machines have moved, start all nodes with \
                 -new-addresses. If this is not \(nodeName), start it with its own -node-id
                 """)

@@ -1,5 +1,6 @@
 import ArgumentParser
 import VikCommandLine
+import VikDB
 
 /// Writes a report in all the forms that the flags ask for.
 struct ReportOutput: Sendable {

@@ -1,6 +1,7 @@
 import FoundationEssentials
 import Glibc
 import VikClient
+import VikDB
 
 /// What `vikdb undo` prints.
 final class UndoOutput {

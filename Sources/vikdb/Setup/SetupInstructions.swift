@@ -1,3 +1,5 @@
+import VikDB
+
 /// The next steps that `vikdb setup` prints. Indented lines can be copied into a shell or a firewall as they are.
 struct SetupInstructions {
     let directory: SetupDirectory

@@ -25,9 +25,9 @@ import VikWire
             Self.report(to: node, outgoing: outgoing, incoming: .up)
             return try #require(node.status.peers?.first)
         }
-        let (first, second, third) = (
-            try peer(after: .up), try peer(after: Self.timeout), try peer(after: Self.refused)
-        )
+        let first = try peer(after: .up)
+        let second = try peer(after: Self.timeout)
+        let third = try peer(after: Self.refused)
         #expect(first.outgoing.since < second.outgoing.since && second.outgoing.since == third.outgoing.since)
         #expect(first.incoming.since == third.incoming.since)
         #expect(third.outgoing.state == Self.refused && third.nodeName == "node2")

@@ -229,6 +229,15 @@ extension ProcessTests {
             #expect(try shell.run("vikdb delete -prefix vikbench/ -dry-run").output == "0\n")
         }
 
+        /// Otherwise the first benchmark's values would hide the loss of the second's writes.
+        @Test func benchmarksWithTheSameSeedShareNoKey() throws {
+            let node = try SingleNode()
+            let shell = CommandShell(node)
+            defer { extendLifetime((node, shell)) }
+            for _ in 0..<2 { #expect(try shell.run(Self.benchmark + "--ops 5 --clients 1 --seed 7").exit == .code(0)) }
+            #expect(try shell.run("vikdb delete -prefix vikbench/ -dry-run").output == "10\n")
+        }
+
         @Test func warmUpKeepsToTheRate() throws {
             let start = monotonicNanoseconds()
             let run = try CommandShell().run("vikbench --nodes 1 --dir . --rate 20 --warmup 31 --ops 1")

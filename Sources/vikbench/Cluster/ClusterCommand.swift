@@ -63,8 +63,8 @@ struct ClusterCommand: ParsableCommand {
 
             Finally, each key is read on each node. Every get is linearizable, and must return the last value that was \
             acknowledged before it began, or that of an attempt with an unknown outcome, which may land late. \
-            Benchmarks that share a cluster therefore need different seeds. The exit status is 0 if every node was \
-            checked and every get was correct, 64 for an invalid flag, 128 plus the number of a signal, and 1 otherwise.
+            The exit status is 0 if every node was checked and every get was correct, 64 for an invalid flag, 128 plus \
+            the number of a signal, and 1 otherwise.
             """, version: Main.version)
 
     @Option(help: ArgumentHelp("Nodes to start (default: 3).", valueName: "count"))

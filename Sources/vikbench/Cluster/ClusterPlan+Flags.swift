@@ -35,7 +35,7 @@ extension ClusterPlan {
             throw ValidationError("--keys is \(flags.keys), expected at least one for each of the \(most) clients")
         }
         self.init(
-            subject: try Subject(flags, seed: seed), length: length,
+            subject: try Subject(flags), length: length,
             warmup: flags.warmup.map(RunLength.operations) ?? length.tenth, runs: flags.runs, clients: clients,
             rate: flags.rate, readPercent: flags.reads, retries: RetryPolicy(timeout: TimeAmount(flags.timeout)),
             keys: flags.keys, isConditional: flags.conditional, valueSize: flags.valueSize, seed: seed,
@@ -44,9 +44,9 @@ extension ClusterPlan {
 }
 
 extension ClusterPlan.Subject {
-    fileprivate init(_ flags: ClusterCommand, seed: UInt64) throws {
+    fileprivate init(_ flags: ClusterCommand) throws {
         if let targets = flags.target {
-            self = .target(try Self.running(targets, flags, seed: seed))
+            self = .target(try Self.running(targets, flags))
             return
         }
         let credentials = flags.credentials
@@ -87,7 +87,7 @@ extension ClusterPlan.Subject {
     }
 
     /// The nodes of `--target`.
-    private static func running(_ targets: [APITarget], _ flags: ClusterCommand, seed: UInt64) throws -> TargetCluster {
+    private static func running(_ targets: [APITarget], _ flags: ClusterCommand) throws -> TargetCluster {
         guard flags.nodes == nil else {
             throw ValidationError("--nodes starts nodes and --target uses running ones: give only one of them")
         }
@@ -107,7 +107,7 @@ extension ClusterPlan.Subject {
             !prefix.contains("\u{FFFD}")
         else { throw ValidationError("--prefix must be 1 to \(maximumPrefixBytes) bytes of printable text") }
         let settings = ConnectionSettings(endpoints: targets, flags: flags.credentials)
-        return try TargetCluster(settings, prefix: prefix, seed: seed)
+        return try TargetCluster(settings, prefix: prefix)
     }
 
     /// Leaves room for the rest of a key.

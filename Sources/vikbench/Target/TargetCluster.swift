@@ -18,13 +18,13 @@ struct TargetCluster: Sendable {
     private static let probeTimeout: Duration = .seconds(5)
 
     /// Reads the credentials.
-    init(_ settings: ConnectionSettings, prefix: String, seed: UInt64) throws(ConnectionSettings.Failure) {
+    init(_ settings: ConnectionSettings, prefix: String) throws(ConnectionSettings.Failure) {
         self.settings = settings
         trust = try settings.trust()
         configuration = try settings.configuration(trust: trust)
         // The prefix may have other keys, which the command that deletes these must not match.
-        var random = SplitMix64(seed: ~seed)
-        keyFolder = prefix + String(random.next() >> 32 | 1 << 31, radix: 16) + "/"
+        // Not from the seed, or the values of an earlier benchmark with that seed would pass for lost writes.
+        keyFolder = prefix + String(UInt32.random(in: 0x8000_0000...UInt32.max), radix: 16) + "/"
     }
 
     var targets: [APITarget] { settings.endpoints }

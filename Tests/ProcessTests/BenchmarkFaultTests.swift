@@ -187,6 +187,16 @@ extension ProcessTests {
             #expect(run.output.contains("values of 1,024 B") && run.output.contains("all 10 gets were correct"))
         }
 
+        @Test func rateIsNotBlamedForARunWithFailedAttempts() throws {
+            let node = try SingleNode()
+            let shell = CommandShell(node)
+            defer { extendLifetime((node, shell)) }
+            let targets = "127.0.0.1:\(Ports.take()),$VIKDB_ENDPOINTS"
+            let run = try shell.run("vikbench --target \(targets) --rate 1000000 --ops 5 --clients 1")
+            #expect(run.output.contains("puts/s, with 1 failed attempt (connection refused: 1)"), "\(run.output)")
+            #expect(!run.output.contains("lower --rate"))
+        }
+
         @Test func operationsThatATimedRunNeverStartedAreCounted() throws {
             let run = try CommandShell().run(
                 "vikbench --nodes 1 --dir . --clients 1 --rate 1000000 --duration 500ms --warmup 0 --json -")

@@ -68,8 +68,10 @@ struct ClusterPlan: Sendable {
     /// The rest of a sentence about a run that fell short of the rate; nil if it did not.
     func shortfall(of run: RunFigures) -> String? {
         guard let rate, run.operationsPerSecond < Double(rate) * Self.leastShareOfRate else { return nil }
-        return "reached only \(decimal(run.operationsPerSecond, 0)) of \(grouped(rate)) \(unit)s/s, so latency "
-            + "includes a growing backlog: lower --rate, or raise --clients"
+        let reached = "reached only \(decimal(run.operationsPerSecond, 0)) of \(grouped(rate)) \(unit)s/s"
+        // An outage holds up a run at any rate.
+        if let failures = run.failedAttempts, failures.total > 0 { return "\(reached), with \(failures.text)" }
+        return "\(reached), so latency includes a growing backlog: lower --rate, or raise --clients"
     }
 
     /// Part of every report, because results of different modes must not be compared.

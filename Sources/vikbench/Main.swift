@@ -11,6 +11,7 @@ enum Main {
         // A closed pipe must be an error that lets the temporary files be removed.
         signal(SIGPIPE, SIG_IGN)
         fillStandardStreams()
+        raiseDescriptorLimit()
         let arguments = CommandLine.arguments.dropFirst()
         if arguments.first == "storage" {
             run(StorageCommand.self, Array(arguments.dropFirst()))
@@ -24,6 +25,16 @@ enum Main {
         for descriptor in [STDIN_FILENO, STDOUT_FILENO, STDERR_FILENO] where fcntl(descriptor, F_GETFD, 0) < 0 {
             _ = open("/dev/null", O_RDONLY)
         }
+    }
+
+    /// Each HTTP client has a connection, and the usual soft limit is only 1,024.
+    private static func raiseDescriptorLimit() {
+        let resource = __rlimit_resource_t(RLIMIT_NOFILE.rawValue)
+        var limits = rlimit()
+        guard getrlimit(resource, &limits) == 0 else { return }
+        limits.rlim_cur = limits.rlim_max
+        // If this fails, the old limit remains.
+        _ = setrlimit(resource, &limits)
     }
 
     private static func run<Command: ParsableCommand>(_ type: Command.Type, _ arguments: [String]) {

@@ -263,6 +263,14 @@ extension ProcessTests {
             #expect(run.exit == .code(1) && run.errors.hasPrefix("vikbench: cannot write "), "\(run.errors)")
         }
 
+        @Test func clientsMayExceedTheSoftDescriptorLimit() throws {
+            let node = try SingleNode()
+            let shell = CommandShell(node)
+            defer { extendLifetime((node, shell)) }
+            let run = try shell.run("ulimit -Sn 64; " + Self.benchmark + "--clients 100 --ops 100")
+            #expect(run.exit == .code(0) && !run.errors.contains("open files"), "\(run.errors)")
+        }
+
         @Test func versionIsThatOfTheNode() throws {
             let node = try Finished(Program.vikdb, ["-version"]).output
             #expect(try Finished(Program.vikbench, ["--version"]).output == node.replacing("vikdb", with: "vikbench"))

@@ -12,7 +12,7 @@ struct ClusterCommand: ParsableCommand {
         discussion: """
             By default the nodes run in this process, with real files and loopback TCP, and clients call the leader \
             directly. With --processes or --target, each client sends PUT /kv/:key over its own connection (check \
-            ulimit -n). Temporary files are removed on exit. To measure only the log and the engine, see vikbench \
+            ulimit -Hn). Temporary files are removed on exit. To measure only the log and the engine, see vikbench \
             storage --help.
 
             Only --target selects a running cluster, never VIKDB_ENDPOINTS; TLS and tokens are set as for vikdb. The \

@@ -221,7 +221,7 @@ final class HTTPClients: SystemUnderTest {
             guard let self else { return }
             let oldest = NIODeadline.now() - Self.answerTimeout
             for client in clients where client.operation != nil && client.started < oldest {
-                client.connection?.timeOut()
+                client.connection?.timeOut(after: Self.answerTimeout)
             }
             scheduleSweep()
         }

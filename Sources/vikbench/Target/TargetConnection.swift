@@ -61,8 +61,8 @@ final class TargetConnection: ChannelInboundHandler {
         context?.close(promise: nil)
     }
 
-    func timeOut() {
-        if let context { fail("no response", context) }
+    func timeOut(after wait: TimeAmount) {
+        if let context { fail("no response within \(secondsText(wait))", context) }
     }
 
     // MARK: ChannelInboundHandler

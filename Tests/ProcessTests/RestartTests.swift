@@ -70,6 +70,8 @@ extension ProcessTests {
                 try load.waitForAnswers(200)
                 try node.start()
                 try node.waitUntilReady()
+                // nginx counts fail_timeout in whole seconds, so it avoids the node for up to two.
+                usleep(2_000_000)
             }
             try load.waitForAnswers(200)
             load.end.raise()

@@ -162,6 +162,14 @@ extension ProcessTests {
             try Self.expectRejection(of: "old.bundle", saying: "is newer than", by: setup)
         }
 
+        @Test func repeatedInstallationStartsNoNodeWhoseDiskIsMissing() throws {
+            let setup = try LoopbackSetup()
+            let install = "vikdb setup install prod/node1.bundle -into node"
+            try setup.succeed(install)
+            #expect(try setup.succeed(install).output.contains("Start it"))
+            #expect(try !setup.succeed("rm -r node/data; " + install).output.contains("Start it"))
+        }
+
         @Test func invalidInventoryIsExplained() throws {
             let setup = try LoopbackSetup()
             try setup.succeed("cp prod/inventory.json good")

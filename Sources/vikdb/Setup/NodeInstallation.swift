@@ -20,8 +20,9 @@ struct NodeInstallation {
     }
 
     private(set) var kind: Kind = .new
-    /// Whether the node has ever run here.
-    let hasStore: Bool
+    /// Whether the node has been installed here, but has never run. An unmounted disk lacks the owner's file too.
+    let hasNeverRun: Bool
+    private let hasStore: Bool
     private let bundle: NodeBundle
     private let layout: NodeLayout
     /// The service's user; nil if the files are for the current user.
@@ -44,6 +45,7 @@ struct NodeInstallation {
         var storeFiles: [String] = []
         for directory in layout.storeDirectories { storeFiles += try SetupFiles.list(directory) }
         hasStore = !storeFiles.isEmpty
+        hasNeverRun = storeFiles.isEmpty && access(layout.dataOwner, F_OK) == 0
         try checkDates()
         if let settings = try customSettings() {
             files = try renewedFiles(settings)

@@ -45,7 +45,7 @@ struct SetupInstallCommand: Subcommand {
             try installation.perform()
             report(installation.kind, of: bundle, in: layout)
             // A renewal starts nothing, because the node may have been stopped on purpose, with its disk unmounted.
-            let mayBeInterrupted = installation.kind == .unchanged && !installation.hasStore
+            let mayBeInterrupted = installation.kind == .unchanged && installation.hasNeverRun
             guard installation.kind == .new || mayBeInterrupted else { return }
             try start(layout)
             if !bundle.isSecured { print(SetupInstructions.openClusterNotice) }

@@ -117,6 +117,9 @@ package struct RaftCore {
     /// The term of the entry at `index`, if the log has it.
     package func termOfEntry(at index: LogIndex) -> Term? { log.term(at: index) }
 
+    /// Every entry from here on is cached.
+    package var firstCachedIndex: LogIndex { log.cacheStart }
+
     /// Cached entries from `first` on; nil if they must be read from disk.
     package func cachedEntries(from first: LogIndex, through last: LogIndex, maxBytes: Int, maxCount: Int) -> [Entry]? {
         log.entries(from: first, through: last, maxBytes: maxBytes, maxCount: maxCount)

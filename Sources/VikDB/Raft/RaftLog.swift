@@ -18,13 +18,24 @@ struct RaftLog {
         let entry: Entry
         /// Bytes of all entries ever cached up to and including this one; differences give the size of any range.
         let endOffset: UInt64
+        /// The same for the memory that they hold, but without this one.
+        let memoryOffset: UInt64
     }
+
+    /// The memory of an entry besides its bytes. The cache may have twice as many slots as entries.
+    private static let slotBytes: UInt64 = UInt64(2 * MemoryLayout<Cached>.stride)
+    /// The memory of a buffer besides its capacity: its object, and the allocator's headers.
+    private static let bufferBytes: Int = 128
+    /// No receive buffer is larger. The spare pages of a larger buffer are never written, so they take no memory.
+    private static let maxSpareBytes: Int = 256 << 10
+
     private var cache: Deque<Cached> = []
     /// Index of the first cached entry; `lastIndex + 1` when the cache is empty. Invariant: `baseIndex < cacheStart <=
     /// stable + 1`, so that what is not durable is always cached.
     private(set) var cacheStart: LogIndex
-    /// Bytes of all entries ever cached.
+    /// Bytes of all entries ever cached, and the memory that they have held.
     private var cachedEnd: UInt64 = 0
+    private var memoryEnd: UInt64 = 0
 
     /// Everything up to here was handed to the log store.
     private(set) var emitted: LogIndex
@@ -76,18 +87,27 @@ struct RaftLog {
         return (baseIndex, baseTerm)
     }
 
-    /// Appends entries that directly follow the last one.
+    /// Appends entries that directly follow the last one, and that are slices of one buffer.
     mutating func append(_ entries: some Collection<Entry>) {
+        guard let buffer = entries.first?.bytes else { return }
+        let isBufferCounted = cache.last?.entry.bytes.storageID == buffer.storageID
+        let start = cachedEnd
         for entry in entries {
             precondition(entry.index == lastIndex + 1, "entries are consecutive")
             precondition(entry.term >= lastTerm, "terms in a log never decrease")
             if entry.term != lastTerm || runs.isEmpty {
                 runs.append(TermRun(firstIndex: entry.index, term: entry.term))
             }
-            cachedEnd += UInt64(entry.bytes.readableBytes)
-            cache.append(Cached(entry: entry, endOffset: cachedEnd))
+            let size = UInt64(entry.bytes.readableBytes)
+            cachedEnd += size
+            cache.append(Cached(entry: entry, endOffset: cachedEnd, memoryOffset: memoryEnd))
+            memoryEnd += size + Self.slotBytes
             lastIndex = entry.index
         }
+        guard !isBufferCounted else { return }
+        // A small entry that arrives alone keeps many times its size alive.
+        let spareBytes = max(buffer.storageCapacity - Int(cachedEnd - start), 0)
+        memoryEnd += UInt64(Self.bufferBytes + min(spareBytes, Self.maxSpareBytes))
     }
 
     /// Drops `index` and all after it; they were never committed.
@@ -97,6 +117,7 @@ struct RaftLog {
             cache.removeAll(keepingCapacity: true)
             cacheStart = index
         } else {
+            memoryEnd = cache[Int(index - cacheStart)].memoryOffset
             cache.removeLast(Int(lastIndex - index) + 1)
             cachedEnd = cache.last?.endOffset ?? cachedEnd
         }
@@ -165,13 +186,12 @@ struct RaftLog {
         return Int(cachedEnd - first.endOffset) + first.entry.bytes.readableBytes
     }
 
-    /// Drops the oldest cached entries until `budget` bytes are left, but none after `pinned`.
+    /// Drops the oldest cached entries until they hold at most `budget` bytes of memory, but none after `pinned`.
     mutating func trimCache(to budget: Int, notAfter pinned: LogIndex) {
         let limit = min(pinned, stable)
         var dropped = 0
         while dropped < cache.count, cacheStart + dropped <= limit {
-            let startOffset = cache[dropped].endOffset - UInt64(cache[dropped].entry.bytes.readableBytes)
-            if cachedEnd - startOffset <= UInt64(budget) { break }
+            if memoryEnd - cache[dropped].memoryOffset <= UInt64(budget) { break }
             dropped += 1
         }
         guard dropped > 0 else { return }
@@ -196,5 +216,12 @@ struct RaftLog {
                 runs.map(\.firstIndex).isStrictlyAscending && ([baseTerm] + runs.map(\.term)).isAscending
             ),
         ])
+    }
+}
+
+extension ByteBuffer {
+    /// The same for all slices of one buffer.
+    fileprivate var storageID: ObjectIdentifier {
+        withUnsafeReadableBytesWithStorageManagement { _, storage in ObjectIdentifier(storage.takeUnretainedValue()) }
     }
 }

@@ -21,7 +21,7 @@ package struct RaftOptions: Sendable {
     package var maxUncommittedBytes = 64 << 20
     /// How many entries a learner may lack and still become a voter.
     package var maxPromotionLag: UInt64 = 1_024
-    /// How many bytes of durable and committed entries stay in memory for followers that are a little behind.
+    /// How much memory durable and committed entries may keep, for followers that are a little behind.
     package var entryCacheBytes = 32 << 20
 
     package init() {}

@@ -36,7 +36,7 @@ extension NodeLanes {
     {
         let maxEntries: Int = maxBytes / Change.overhead + 1
         let last = min(view.index, index + maxEntries)
-        let entries = try log.read(from: index + 1, through: last, maxBytes: maxBytes)
+        let entries = Self.compacted(try log.read(from: index + 1, through: last, maxBytes: maxBytes))
         var batch = ChangeBatch(through: index)
         var expandedBytes = 0
         for entry in entries {
@@ -50,6 +50,16 @@ extension NodeLanes {
         let entryBytes: Int = entries.reduce(0) { $0 + $1.bytes.readableBytes }
         batch.bytes = max(expandedBytes, entryBytes)
         return batch
+    }
+
+    /// The same entries, in a buffer of their own if they fill little of the one into which the log was read.
+    private static func compacted(_ entries: [Entry]) -> [Entry] {
+        let byteCount: Int = entries.reduce(0) { $0 + $1.bytes.readableBytes }
+        guard let first = entries.first, 2 * byteCount < first.bytes.storageCapacity else { return entries }
+        var buffer = ByteBufferAllocator().buffer(capacity: byteCount)
+        for entry in entries { buffer.writeImmutableBuffer(entry.bytes) }
+        // These bytes have just been decoded, so that cannot fail.
+        return entries.map { _ in try! Entry(from: &buffer) }
     }
 
     /// The previous values of one entry are held in memory together.

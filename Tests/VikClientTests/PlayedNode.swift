@@ -12,6 +12,8 @@ final class PlayedNode: Sendable {
         case redirect(APITarget)
         case rejection(_ outcome: String, code: String)
         case text(HTTPResponseStatus, String)
+        /// A 200 with this body, after a while.
+        case delayed(TimeAmount, String)
         case silence
         case hangUp
     }
@@ -109,6 +111,8 @@ private final class PlayedConnection: ChannelInboundHandler {
             let fields: HTTPHeaders = code == "no_leader" ? ["Retry-After": "1"] : [:]
             write(.serviceUnavailable, #"{"error":"","code":"\#(code)","outcome":"\#(outcome)"}"#, fields, to: context)
         case .text(let status, let text): write(status, text, to: context)
+        case .delayed(let delay, let text):
+            context.eventLoop.assumeIsolated().scheduleTask(in: delay) { self.write(.ok, text, to: context) }
         case .silence: break
         case .hangUp: context.close(promise: nil)
         }

@@ -82,7 +82,7 @@ final class LeaseKeeper: Sendable {
                 return "its lease could not be renewed" + (denial.map { ": " + $0.message } ?? " in time")
             }
             if Task.isCancelled { return nil }
-            let response = try? await router.send(request, until: deadline)
+            let response = await send(request, by: &router, until: deadline)
             if let response {
                 denial = [401, 403].contains(response.status) ? VikError(response, toWrite: false) : nil
             }
@@ -95,6 +95,39 @@ final class LeaseKeeper: Sendable {
             renewedAt.withLock { $0 = sent }
             backoff = Backoff(router.dialer)
         }
+    }
+
+    /// Sends a renewal, and keeps waiting for that node while it tries the others. A node that is silent may hang. But
+    /// all disks may be slow instead, and then each new attempt queues behind the earlier ones.
+    ///
+    /// - Parameter router: becomes the one that finished first.
+    private func send(_ request: APIRequest, by router: inout RequestRouter, until deadline: Instant) async
+        -> APIResponse?
+    {
+        let timeout = deadline - .now
+        var patient = request
+        patient.pollTime = timeout
+        var spare = pool.dedicatedRouter()
+        spare.maxAttempt = router.maxAttempt
+        spare.route = router.route
+        spare.moveOn()
+        let attempts = [(router, patient, Instant.now), (spare, request, .now + router.firstAttempt(within: timeout))]
+        let first = await withTaskGroup(of: (RequestRouter, APIResponse?)?.self) { group in
+            for (router, request, start) in attempts {
+                group.addTask {
+                    var router = router
+                    await router.dialer.sleep(until: start)
+                    guard !Task.isCancelled else { return nil }
+                    let response = try? await router.send(request, until: deadline)
+                    return (router, response)
+                }
+            }
+            defer { group.cancelAll() }
+            return await group.next() ?? nil
+        }
+        guard let (winner, response) = first else { return nil }
+        router = winner
+        return response
     }
 
     /// Runs `body`, and cancels it if `monitor` returns a reason. Both have finished when this returns.

@@ -60,6 +60,7 @@ package struct Coverage: Sendable {
         case conditionsMet = "transactions whose conditions held"
         case conditionsFailed = "transactions whose conditions did not"
         case leasesRenewed = "leases renewed"
+        case earlyRenewals = "renewals whose reply did not wait for the engine"
         case leasesMissed = "transactions that came too late for their lease"
         case repetitionsAnswered = "transactions answered from their first run"
         case repetitionsCarriedOut = "repeated transactions carried out only then"

@@ -144,6 +144,9 @@ final class SimulatedProcess {
     var ledBefore = false
     /// As of the previous turn.
     var seenConfiguration: Configuration?
+    /// The early replies of the current turn, and the results of earlier ones whose entries are not applied here yet.
+    let earlyReplies: Mailbox<RenewalPrediction> = Mailbox()
+    var promisedOutcomes: [LogIndex: LeaseOutcome] = [:]
 
     init(
         number: Int, node: SimulatedNode, address: String, stores: StoreIdentity, recovered: RecoveredNode,
@@ -174,6 +177,7 @@ final class SimulatedProcess {
         seenTerm = shell.core.term
         seenCommit = shell.core.commit
         seenApplied = shell.applied
+        shell.onEarlyReply = earlyReplies.append
     }
 
     func takeMessages() -> [(message: Message, member: MemberID)] {

@@ -154,6 +154,7 @@ extension Simulation {
         process.inputs = []
         for input in inputs {
             if case .fetched(let entries, _) = input, !entries.isEmpty { coverage[.fetches] += 1 }
+            if case .applied(let run) = input { checkEarlyReplies(of: process, against: run) }
             process.shell.handle(input)
         }
         process.shell.pump()
@@ -178,6 +179,7 @@ extension Simulation {
             fail("\(process.node.nodeName) refuses \(node(member)?.nodeName ?? "\(member)"): \(reason)")
         }
         observe(process)
+        checkEarlyReplies(of: process)
         followSnapshotWishes(of: process)
         dropFormerPeers(of: process)
         if !process.node.isFormer { staff() }

@@ -62,6 +62,10 @@ extension Simulation {
         issue(.get(key: key, .linearizable), client: .max, at: nodes[position])
     }
 
+    package func renew(_ lease: LeaseID, at position: Int) -> UInt64 {
+        issue(.lease(.renew([lease])), client: .max, at: nodes[position])
+    }
+
     /// The outcome of a request; nil while it is pending.
     package func outcome(of requestID: UInt64) -> AnyOutcome? {
         clients.outcomes[requestID]

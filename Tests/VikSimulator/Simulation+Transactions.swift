@@ -82,6 +82,8 @@ extension Simulation {
             case 2 where hasLeaseIDs:
                 .grantChosen(etcdID: .randomEtcdID(&random), ttl: .milliseconds(draw(1_000...2_000)))
             case 0..<3: .grant(ttl: .milliseconds(draw(1_000...2_000)))
+            // One lease that is gone keeps a renewal of several from getting an early reply.
+            case 3..<6: .renew([known.randomElement(using: &random) ?? 1])
             case 9: .end(known.randomElement(using: &random) ?? 1)
             default: .renew(known.isEmpty ? [1] : Array(known))
             }

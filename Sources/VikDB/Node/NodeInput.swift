@@ -46,6 +46,8 @@ package enum NodeInput: Sendable {
     indirect case writePrefetched(PrefetchTicket, MeasuredWork)
     /// The fetch lane looked up the next expiry deadlines for the leader of this term.
     indirect case deadlines(DeadlineScan, in: Term)
+    /// The fetch lane computed the results of those among some renewals that are certain.
+    case renewalsPredicted([RenewalPrediction])
     /// The fetch lane looked for stale records.
     indirect case staleRecords(StaleRecordScan)
     /// The fetch lane looked up how far back history reaches.

@@ -26,7 +26,7 @@ extension NodeShell {
 
     /// Whether this leader would accept a renewal now, and apply it soon.
     private var acceptsRenewals: Bool {
-        guard !core.isTransferringLeadership, rejectionOfWrite(Self.renewal, .reserved) == nil else { return false }
+        guard !core.isTransferringLeadership, rejectionOfWrite(Self.renewal, .renewal) == nil else { return false }
         return applier.stage.lag < options.successorLag && !health.commit.isStalled
     }
 
@@ -49,9 +49,14 @@ extension NodeShell {
             lanes.run(.fetch) { [lanes] () throws(StorageError) in
                 let view = lanes.engine.view()
                 let scan = try DeadlineScan(view, from: start, after: served, in: term, limit: limit)
-                // Reading the due keys now spares the apply lane from waiting for the disk when it expires them.
+                // Reading the due keys now spares the apply lane from waiting for the disk when it expires them. So
+                // one entry expires no more of them than stay in the block cache.
                 let lookups = try view.lookups(of: scan.due)
-                return try ParallelRead.run(lookups, on: lanes) { .deadlines(scan, in: term) }
+                return try ParallelRead.run(lookups, maxBytes: lanes.engine.options.readAheadBytes, on: lanes) { read in
+                    var scan = scan
+                    if read.count < lookups.count { scan.cut(to: max(1, lookups[read.count].deadlinePosition)) }
+                    return .deadlines(scan, in: term)
+                }
             }
         case .propose(let due): proposeClockEntry(expiring: due)
         case nil: break

@@ -25,7 +25,7 @@ extension NodeShell {
     }
 
     func forward(_ write: ClientWrite, to leader: MemberID) {
-        guard phase == .running else { return replies.append(.notApplied(.stopping), to: write.caller) }
+        guard phase == .running else { return reject(write, .stopping) }
         status.metrics.forwardedWrites += 1
         var write = write
         write.proposal = write.proposal.lowered(to: level)

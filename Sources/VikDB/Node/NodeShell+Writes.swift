@@ -3,6 +3,9 @@ import VikWire
 
 /// The path of a write through the shell: admission, proposal and application.
 extension NodeShell {
+    /// For a write that has waited too long at the ``RevocationBarrier``.
+    private static let heldByRevocation: Rejection = .notReady("earlier entries are not applied yet")
+
     // MARK: Admission
 
     /// The cost of the writes that no later one can overtake.
@@ -27,14 +30,15 @@ extension NodeShell {
 
     /// Only the leader measures writes, since only its engine holds up the replies.
     private func cost(of proposal: Proposal) -> WriteCost {
-        var cost = WriteCost(proposal)
-        if cost.needsPrefetch, !core.isLeader { cost.needsPrefetch = false }
-        return cost
+        let cost = WriteCost(proposal) { core.isLeader && applier.prefetch.isNeeded(by: $0, proposal.reads) }
+        return cost.needsPrefetch && !core.isLeader ? cost.corrected(by: MeasuredWork()) : cost
     }
 
-    /// Time in which a lease could not be renewed does not count against it (invariant 42).
-    private func reject(_ write: ClientWrite, _ rejection: Rejection) {
-        if write.proposal.renewsLeases { expiry.time.interrupt() }
+    /// Rejects a write that has not been proposed. A lease must not pay for that (invariant 42): time in which it could
+    /// not be renewed does not count against it. Where some of that time has counted already, the retry goes first.
+    func reject(_ write: ClientWrite, _ rejection: Rejection) {
+        if write.cost.isRenewal { expiry.time.interrupt() }
+        if write.cost.extendsLifetimes, rejection == Self.heldByRevocation { expiry.time.awaitRetry() }
         replies.append(.notApplied(rejection), to: write.caller)
     }
 
@@ -48,7 +52,7 @@ extension NodeShell {
         // Until its log has a configuration, a node does not know the level.
         if !level.allows(proposal), core.configuration != nil { return .notEnabled }
         if isOutOfSpace(for: proposal, `class`) { return .diskFull }
-        if `class` == .reserved { return nil }
+        if `class`.hasPriority { return nil }
         let isEngineFarBehind = applier.stage.lag >= options.maxQueueTime && applied < core.applicable
         guard isEngineFarBehind else { return nil }
         return lanes.engine.isStalled ? .engineBehind : .overloaded
@@ -56,7 +60,7 @@ extension NodeShell {
 
     func isOutOfSpace(for proposal: Proposal, _ class: WriteCost.Class) -> Bool {
         disk.limitsWrites
-            && !disk.accepts(proposal, isReserved: `class` == .reserved, isEngineStalled: lanes.engine.isStalled)
+            && !disk.accepts(proposal, isReserved: `class`.hasPriority, isEngineStalled: lanes.engine.isStalled)
     }
 
     /// Why a follower can do nothing with a write. Once it has caught up, it knows the level as well as the leader.
@@ -133,6 +137,7 @@ extension NodeShell {
     /// Proposes the admitted writes, forwards them to the leader, or redirects their clients. The writes wait while no
     /// leader is known or leadership is being transferred.
     func propose() {
+        writes.noteCommitted(through: core.commit)
         releaseWrites()
         var hasReleased: Bool
         repeat {
@@ -149,10 +154,10 @@ extension NodeShell {
         } else if !core.isLeader, let leader = leaderHello {
             forwardOrRedirectAdmitted(leaderAddress: leader.apiAddress)
         } else if phase == .running {
-            writes.rejectAdmitted(.noQuorum, expiredAt: now, &replies)
+            for write in writes.removeAdmitted(expiredAt: now) { reject(write, .noQuorum) }
         } else {
             // A node that is stopping does not wait for a leader.
-            writes.rejectAdmitted(.noQuorum, &replies)
+            for held in writes.takeAdmitted() { reject(held.write, .noQuorum) }
         }
     }
 
@@ -165,8 +170,7 @@ extension NodeShell {
             } else if held.deadline > now, awaitsLeader(write.proposal) {
                 writes.admit(write, deadline: held.deadline)
             } else {
-                let reason = rejection(atFollower: write.proposal, leader: leaderAddress)
-                replies.append(.notApplied(reason), to: write.caller)
+                reject(write, rejection(atFollower: write.proposal, leader: leaderAddress))
             }
         }
     }
@@ -178,30 +182,35 @@ extension NodeShell {
         guard knowsNewestTokens() else {
             // These writes would have waited for the same entries after being proposed, so they get more time.
             let cutoff = now - options.requestWait / 2
-            let rejection = Rejection.notReady("earlier entries are not applied yet")
-            let hasRejectedRenewal = writes.rejectAdmitted(rejection, expiredAt: cutoff, &replies)
-            if hasRejectedRenewal { expiry.time.awaitRetry() }
+            for write in writes.removeAdmitted(expiredAt: cutoff) { reject(write, Self.heldByRevocation) }
             return
         }
         // Since these writes were admitted, the entry that raised the level may have been lost in a leader change.
-        if writes.neededLevel > level { writes.lower(to: level, &replies) }
+        if writes.neededLevel > level {
+            for write in writes.lower(to: level) { reject(write, .notEnabled) }
+        }
         let tokens = lanes.engine.tokens
         // The version is 0 until the first command that changes access tokens.
         if tokens.version > 0 {
-            let hasRejectedRenewal = writes.rejectOutdated(unless: tokens.honors, &replies)
-            if hasRejectedRenewal { expiry.time.interrupt() }
+            for write in writes.removeOutdated(unless: tokens.honors) { reject(write, .tokensChanged) }
         }
         guard writes.hasAdmitted else { return }
         if writes.neededLevel >= .lifetimes { proposeClockEntry() }
         labelTime(if: writes.mayChangeKeys)
         if tokens.version > 0 { writes.recordAuthors(level >= .history) }
-        writes.propose(to: &core, now: now, deadline: now + options.requestWait, &replies)
+        let hasRenewals = writes.admittedLoad.renewal > 0
+        guard writes.propose(to: &core, now: now, deadline: now + options.requestWait) else {
+            for held in writes.takeAdmitted() { reject(held.write, .overloaded) }
+            return
+        }
+        if hasRenewals { applier.renewals.examineLog(of: core, applied: applied) }
     }
 
     // MARK: Applying
 
     func applyCommitted() {
         if core.isLeader { applier.stages.noteCommitted(through: core.commit) }
+        if applier.renewals.hasWork { replyToRenewalsEarly() }
         guard !installation.isReplacing else { return }
         do throws(StorageError) {
             guard let run = try applier.begin(&core, &writes, clock: clock) else { return }
@@ -210,6 +219,13 @@ extension NodeShell {
         } catch {
             fail(error)
         }
+    }
+
+    /// Replies to committed renewals whose results are certain, although they are not applied yet (invariant 53).
+    private func replyToRenewalsEarly() {
+        applier.renewals.startJobs(applied: applied)
+        let replied = applier.finishPredicted(in: core, &writes, &status.metrics, &replies)
+        if let onEarlyReply { replied.forEach(onEarlyReply) }
     }
 
     func finishApplying(_ run: AppliedRun, duration: TimeAmount) {

@@ -42,6 +42,8 @@ package final class NodeShell {
     var openLinks: Set<MemberID> = []
     var requests = MembershipRequests()
     var replies = ReplyBatch()
+    /// Lets a test check each reply that precedes the application of its entry.
+    package var onEarlyReply: ((RenewalPrediction) -> Void)?
 
     // Time and history.
     var expiry: ExpirySchedule = ExpirySchedule()
@@ -113,7 +115,7 @@ package final class NodeShell {
         let firstReadContext = random.next()
         forwarded = ForwardedWrites(firstID: random.next())
         peerRequests = PeerRequests(firstID: random.next())
-        admission = WriteAdmission(options)
+        admission = WriteAdmission(options, readAheadBytes: recovered.engine.options.readAheadBytes)
         applier = Applier(options: options, lanes: lanes)
         outgoing = OutgoingSnapshots(
             options: options, lanes: lanes, events: events, board: board, peers: peers, seed: random.next())
@@ -229,6 +231,7 @@ package final class NodeShell {
         case .applied(let run): finishApplying(run, duration: clock() - applier.runStart)
         case .entriesPrefetched(let cause): applier.prefetch.finish(cause)
         case .writePrefetched(let ticket, let work): admission.finishPrefetch(ticket, work)
+        case .renewalsPredicted(let predictions): applier.renewals.finishJob(predictions)
         case .deadlines(let scan, let term): finish(scan, in: term)
         case .staleRecords(let scan): expiry.finish(scan, isDiskFull: disk.isFull, now: now)
         case .historyExtent(let extent): history.finishLookup(extent)

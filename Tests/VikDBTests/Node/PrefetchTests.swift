@@ -13,8 +13,12 @@ import VikWire
     }
 
     /// A standalone node that has ``keys`` in a table, each in a block of its own, and none in the cache.
-    private static func coldNode(_ lifetime: (ShellHarness) -> Lifetime = { _ in .unlimited }) throws -> ShellHarness {
-        let node = try ShellHarness(options: NodeOptions())
+    private static func coldNode(
+        cacheBytes: Int = EngineOptions().blockCacheBytes, _ lifetime: (ShellHarness) -> Lifetime = { _ in .unlimited }
+    ) throws -> ShellHarness {
+        var engineOptions = EngineOptions()
+        engineOptions.blockCacheBytes = cacheBytes
+        let node = try ShellHarness(options: NodeOptions(), engineOptions: engineOptions)
         let value = [UInt8](repeating: 7, count: 5_000)
         let lifetime = lifetime(node)
         _ = node.propose(Proposal(Transaction(then: keys.map { .put(key: $0, value: value, lifetime) })))
@@ -55,6 +59,60 @@ import VikWire
         _ = node.propose(Proposal(Transaction(then: [.deleteRange(start: [0], end: [], limit: nil)])))
         node.run(.prefetch)
         #expect(Self.missesOfApplying(node) < 5)
+    }
+
+    @Test func coldGetsOfASmallTransactionAreReadBeforeItIsProposed() throws {
+        let node = try Self.coldNode()
+        let gets = TransactionReads(then: Self.keys.prefix(20).map { .init(key: $0, place: 0) }, maxBytes: 1 << 20)
+        _ = node.propose(Proposal(Transaction(then: [.put(key: [1], value: [])]), reads: gets))
+        node.run(.prefetch)
+        #expect(Self.missesOfApplying(node) == 0)
+    }
+
+    @Test func smallTransactionIsPrefetchedOnlyIfItsKeysAreNotInMemory() throws {
+        let node = try Self.coldNode()
+        func isProposedAtOnce() -> Bool {
+            node.holdsPrefetch = true
+            let last = node.core.lastIndex
+            let conditions = Self.keys.prefix(20).map { Transaction.Condition(key: $0, .number(.writes, .equal, [1])) }
+            _ = node.propose(Proposal(Transaction(conditions: conditions, then: [.delete(key: [1])])))
+            node.run(.log)
+            defer { node.run(.prefetch, .log, .apply) }
+            return node.core.lastIndex > last
+        }
+        #expect(!isProposedAtOnce())
+        #expect(isProposedAtOnce())
+    }
+
+    @Test func bytesThatARangeDeleteHasReadTakeRoomInTheWindow() throws {
+        let node = try Self.coldNode()
+        node.tick(300)
+        _ = node.propose(Proposal(Transaction(then: [.deleteRange(start: Self.keys[0], end: [], limit: nil)])))
+        node.run(.log)
+        let last = node.core.lastIndex
+        _ = node.put("bulk", bytes: 50_000)
+        node.run(.log)
+        #expect(node.core.lastIndex == last)
+    }
+
+    @Test func wholeRangeOfALoggedEntryIsReadAhead() throws {
+        let node = try Self.coldNode()
+        let view = node.engine.view()
+        let delete = Transaction(then: [.deleteRange(start: [0], end: [], limit: nil)])
+        try view.prefetch(try view.lookups(of: .transaction, delete.encoded()))
+        #expect(node.engine.statistics.blockCache.bytes > 400 * 5_000)
+    }
+
+    @Test func oneEntryExpiresNoMoreColdKeysThanStayInTheCache() throws {
+        let node = try Self.coldNode(cacheBytes: 1 << 20) { _ in .limited(.seconds(3)) }
+        var expired: [UInt64] = [0]
+        for _ in 0..<300 where expired.last != 400 {
+            node.tick(running: [.log, .fetch])
+            node.runOnce(.apply)
+            expired.append(node.engine.statistics.counters.endedKeys)
+        }
+        #expect(expired.last == 400)
+        #expect(zip(expired, expired.dropFirst()).allSatisfy { $1 - $0 <= 100 })
     }
 
     @Test func keysOfALeaseAreReadBeforeItIsRevoked() throws {

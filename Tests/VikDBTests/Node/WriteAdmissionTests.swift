@@ -123,8 +123,9 @@ import VikWire
         #expect(try Self.logOrder(earlier + [same, other], node) == [other] + earlier + [same])
     }
 
-    @Test func rangeDeleteOfOneKeyIsASmallWrite() throws {
+    @Test func rangeDeleteOfOneKeyIsNotMeasured() throws {
         let node = try Self.busyNode(window: 40_000)
+        node.holdsPrefetch = true
         let last = node.core.lastIndex
         _ = node.propose(Proposal(Transaction(then: [.deleteRange(start: [1], end: [2], limit: 5)])))
         node.run(.log)
@@ -132,6 +133,31 @@ import VikWire
         _ = node.propose(Proposal(Transaction(then: [.deleteRange(start: [5], end: [5, 0], limit: nil)])))
         node.run(.log)
         #expect(node.core.lastIndex > last)
+    }
+
+    @Test(arguments: [0, 200]) func rangeDeleteIsASmallWriteIfItFindsFewKeys(keys: Int) throws {
+        var options = ShellHarness.impatient
+        options.windowBytes = 40_000...40_000
+        let node = try ShellHarness(options: options)
+        for number in 0..<keys { _ = node.put("ticket\(number)", bytes: 1) }
+        node.run(.log, .apply)
+        _ = node.put("bulk", bytes: Self.bulk)
+        node.run(.log)
+        let last = node.core.lastIndex
+        let tickets = KeyRange(prefix: Array("ticket".utf8))
+        _ = node.propose(
+            Proposal(Transaction(then: [.deleteRange(start: tickets.start, end: tickets.end, limit: nil)])))
+        node.run(.log)
+        #expect((node.core.lastIndex > last) == (keys == 0))
+    }
+
+    @Test func waitingRangeDeletesAreLimitedInNumber() throws {
+        let node = try Self.busyNode { $0.raft.maxUncommittedBytes = 1 << 20 }
+        let deletes = (0..<30).map { (key: UInt8) in
+            node.propose(Proposal(Transaction(then: [.deleteRange(start: [key], end: [key + 1], limit: nil)])))
+        }
+        node.run(.log)
+        #expect(deletes.count { node.outcome(of: $0) == nil } == 16)
     }
 
     @Test func writeNeverOvertakesAnEarlierRangeDeleteThatIncludesItsKey() throws {

@@ -108,6 +108,7 @@ struct TableFile: Sendable {
 
     /// - Parameter count: the bytes to read, which may go on after the block's contents.
     private func read(_ handle: BlockHandle, count: Int, mayWait: Bool) throws(StorageError) -> Block {
+        try ReadMeter.count(count)
         let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: count, alignment: 8)
         let block = Block(
             adopting: buffer.baseAddress!, count: Int(handle.length), path: file.path, offset: handle.offset)

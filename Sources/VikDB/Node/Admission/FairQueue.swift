@@ -103,7 +103,7 @@ struct FairQueue {
 
         mutating func change(by sign: Int, _ write: ClientWrite) {
             count += sign
-            cost += sign * write.cost.amount
+            cost += sign * write.cost.inQueue
         }
     }
 
@@ -116,8 +116,6 @@ struct FairQueue {
     /// The numbers of the oldest write, and of the next one to arrive.
     private var oldestNumber: UInt64 = 0
     private var nextNumber: UInt64 = 0
-    /// The numbers of the renewals, in the manner of ``Flow/members``.
-    private var renewals = Deque<UInt64>()
     private var touches = QueuedTouches()
     private var flows: [FlowKey: Flow] = [:]
     private var lastSerial: UInt64 = 0
@@ -130,14 +128,12 @@ struct FairQueue {
     /// The latest start of any turn taken. A flow that was idle starts here, so it gains nothing from its pause.
     private var virtualTime = 0.0
     private(set) var count = 0
+    /// The totals of ``WriteCost/inQueue`` and of ``WriteCost/readBytes``.
     private(set) var cost = 0
+    private(set) var readBytes: Int = 0
 
     var isEmpty: Bool { count == 0 }
     var oldest: ClientWrite? { isEmpty ? nil : writes[oldestNumber]?.write }
-    var oldestRenewalArrival: NodeInstant? {
-        guard let number = renewals.first else { return nil }
-        return writes[number]?.write.tick
-    }
 
     /// The arrival tick of the oldest write that `write` would queue behind in its flow, if there is one. A write
     /// that was blocked does not count, because its age says nothing about the speed of the flow.
@@ -159,7 +155,6 @@ struct FairQueue {
         let number = nextNumber
         nextNumber += 1
         let isBlocked = order.add(number, write.proposal)
-        if write.cost.isRenewal { renewals.append(number) }
         touches.add(number, write)
         join(number, write, wasBlocked: isBlocked)
         if !isBlocked { makeReady(number) }
@@ -263,7 +258,7 @@ struct FairQueue {
             ownCost = tokens[key.token]?.cost ?? 0
             largestCost = tokens[largest.key.token]!.cost
         }
-        guard ownCost + write.cost.amount < largestCost else { return nil }
+        guard ownCost + write.cost.inQueue < largestCost else { return nil }
         // The list of members may end with writes that have left.
         while writes[largest.members.last!] == nil { largest.members.removeLast() }
         return remove(largest.members.last!)
@@ -282,7 +277,6 @@ struct FairQueue {
         account(write, in: flow, sign: -1)
         touches.remove(number, write)
         trim(flow)
-        while let first = renewals.first, writes[first] == nil { renewals.removeFirst() }
         while oldestNumber < nextNumber, writes[oldestNumber] == nil { oldestNumber += 1 }
         for unblocked in order.remove(number) { makeReady(unblocked) }
         if isEmpty { startAfresh() }
@@ -322,7 +316,8 @@ struct FairQueue {
     /// - Parameter sign: 1 for a write that arrives, and -1 for one that leaves.
     private mutating func account(_ write: ClientWrite, in flow: Flow, sign: Int) {
         count += sign
-        cost += sign * write.cost.amount
+        cost += sign * write.cost.inQueue
+        readBytes += sign * write.cost.readBytes
         flow.share.change(by: sign, write)
         tokens[flow.key.token, default: Share()].change(by: sign, write)
         if tokens[flow.key.token]?.count == 0 { tokens[flow.key.token] = nil }
@@ -350,7 +345,7 @@ struct FairQueue {
     /// The first invariant that does not hold, as a formula; nil if all do.
     func violatedInvariant() -> String? {
         guard !isEmpty || !writes.isEmpty else { return nil }
-        let costOfWrites = writes.values.reduce(0) { $0 + $1.write.cost.amount }
+        let costOfWrites = writes.values.reduce(0) { $0 + $1.write.cost.inQueue }
         let costOfFlows = flows.values.reduce(0) { $0 + $1.share.cost }
         let costOfTokens = tokens.values.reduce(0) { $0 + $1.cost }
         let readyFlowsHaveTurns = flows.values.allSatisfy { $0.ready.isEmpty || $0.isScheduled }

@@ -18,7 +18,7 @@ struct PaceCredit {
 
     func allows(_ class: WriteCost.Class) -> Bool {
         switch `class` {
-        case .reserved: true
+        case .renewal, .reserved: true
         case .small: !isExhausted || smallCredit > 0
         case .bulk: !isExhausted
         }

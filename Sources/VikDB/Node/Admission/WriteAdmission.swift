@@ -1,9 +1,10 @@
+import NIOCore
 import VikWire
 
 /// Decides when each write may go on to the log or to the leader, and rejects those that would wait too long.
 ///
 /// The log is applied in order, so this is the only place where one write can overtake another. A write waits in a
-/// ``FairQueue`` until the limits allow it: the ``WriteWindow`` and, unless it is reserved, the ``WritePace``. Then it
+/// ``FairQueue`` until the limits allow it: the ``WriteWindow`` and, unless it has priority, the ``WritePace``. Then it
 /// is *released*, or first prefetched and measured.
 ///
 /// Admission knows expiry only as an ``ExpiryStatus``, and access tokens only as the id in each write. It never replies
@@ -14,6 +15,10 @@ struct WriteAdmission {
         case prefetch(Proposal, PrefetchTicket)
     }
 
+    /// A waiting write's payload is copied if its buffer is this much larger than rounding explains.
+    private static let maxSpareBytes: Int = 512
+
+    private var renewals: FairQueue = FairQueue()
     private var reserved = FairQueue()
     private var ordinary = FairQueue()
     var window: WriteWindow
@@ -23,12 +28,15 @@ struct WriteAdmission {
     private var prefetches: ActivePrefetches
     /// The last arrival tick that was checked for deadlocks. Once is enough, because later writes block no earlier one.
     private var checkedThrough: NodeInstant?
-    /// The total cost of the writes released so far, except reserved ones.
+    /// The total cost of the writes released so far, except those with priority.
     private(set) var releasedCost: UInt64 = 0
     private let options: NodeOptions
+    private let readAheadBytes: Int
 
-    init(_ options: NodeOptions) {
+    /// - Parameter readAheadBytes: no bulk write is prefetched while the waiting writes have read this much.
+    init(_ options: NodeOptions, readAheadBytes: Int) {
         self.options = options
+        self.readAheadBytes = readAheadBytes
         prefetches = ActivePrefetches(maxCost: options.windowBytes.lowerBound)
         // The window stays well below the amount at which the core rejects proposals.
         let largest = min(options.windowBytes.upperBound, options.raft.maxUncommittedBytes / 2)
@@ -36,26 +44,42 @@ struct WriteAdmission {
         window = WriteWindow(bounds: smallest...largest)
     }
 
-    var count: Int { reserved.count + ordinary.count }
-    var isEmpty: Bool { reserved.isEmpty && ordinary.isEmpty }
+    var count: Int { renewals.count + reserved.count + ordinary.count }
+    var isEmpty: Bool { renewals.isEmpty && reserved.isEmpty && ordinary.isEmpty }
     /// Whether writes are waiting for flushes and merges, rather than for each other.
     var isPaced: Bool { paceCredit.isExhausted && !ordinary.isEmpty }
 
     /// The first invariant that does not hold, as a formula; nil if all do.
     func violatedInvariant() -> String? {
-        let isBounded = max(reserved.count, ordinary.count) <= options.maxWaitingWrites
-        return reserved.violatedInvariant() ?? ordinary.violatedInvariant()
+        let isBounded = max(renewals.count, reserved.count, ordinary.count) <= options.maxWaitingWrites
+        return renewals.violatedInvariant() ?? reserved.violatedInvariant() ?? ordinary.violatedInvariant()
             ?? firstViolated([("no queue exceeds maxWaitingWrites", isBounded)])
+    }
+
+    private mutating func withQueue<Value>(of class: WriteCost.Class, _ body: (inout FairQueue) -> Value) -> Value {
+        switch `class` {
+        case .renewal: body(&renewals)
+        case .reserved: body(&reserved)
+        case .small, .bulk: body(&ordinary)
+        }
     }
 
     // MARK: Limits
 
     /// Whether the limits allow one more write of this class and group.
     private func allows(_ class: WriteCost.Class, _ group: FairQueue.Group, inFlight: WriteLoad) -> Bool {
-        guard window.admits(`class`, inFlight: inFlight) else { return false }
-        if group.needsPrefetch, !prefetches.hasRoom(for: `class`) { return false }
+        var limitedAs = `class`
+        if group.needsPrefetch {
+            guard prefetches.hasRoom(for: `class`) else { return false }
+            if `class` == .bulk {
+                guard ordinary.readBytes < readAheadBytes else { return false }
+                // It may turn out to be small, so it is measured whenever a small write could go.
+                limitedAs = .small
+            }
+        }
+        guard window.admits(limitedAs, inFlight: inFlight) else { return false }
         if group.addsDeadlines, deadlineCredit.isExhausted { return false }
-        return paceCredit.allows(`class`)
+        return paceCredit.allows(limitedAs)
     }
 
     /// Call once per tick.
@@ -66,6 +90,7 @@ struct WriteAdmission {
         paceCredit.refill(pace: paceLimit)
         requeueSlowPrefetches(at: now)
         guard now >= .start + options.starvationTime else { return }
+        renewals.promoteFlows(waitingSince: now - options.starvationTime)
         reserved.promoteFlows(waitingSince: now - options.starvationTime)
         ordinary.promoteFlows(waitingSince: now - options.starvationTime)
     }
@@ -97,7 +122,7 @@ struct WriteAdmission {
 
     /// Whether a timely renewal of any lease, or a timely touch of a key that is due, is waiting here.
     func holdsTimelyRenewal(for expiry: ExpiryStatus) -> Bool {
-        if let arrival = reserved.oldestRenewalArrival, arrival <= expiry.foundAt { return true }
+        if let oldest = renewals.oldest, oldest.tick <= expiry.foundAt { return true }
         return ordinary.hasTouch(of: expiry.dueDeadlines, arrivedBy: expiry.foundAt)
     }
 
@@ -115,7 +140,7 @@ struct WriteAdmission {
 
     /// Releases a write without queueing it, if no other is waiting and the limits allow it.
     mutating func releaseAtOnce(_ cost: WriteCost, inFlight: WriteLoad) -> Bool {
-        let isQueueEmpty = cost.class == .reserved ? reserved.isEmpty : ordinary.isEmpty
+        let isQueueEmpty = withQueue(of: cost.class) { $0.isEmpty }
         guard isQueueEmpty, !cost.needsPrefetch else { return false }
         guard allows(cost.class, FairQueue.Group(cost), inFlight: inFlight) else { return false }
         charge(cost)
@@ -128,11 +153,15 @@ struct WriteAdmission {
     ///   that have not been proposed or forwarded.
     /// - Returns: the writes to reject.
     mutating func enqueue(_ write: ClientWrite, released: (count: Int, cost: Int)) -> [ClientWrite] {
-        // Reserved writes have limits of their own, so that other writes cannot crowd them out.
-        if write.cost.class == .reserved {
-            return Self.enqueue(write, in: &reserved, released: (count: 0, cost: 0), options)
+        var write = write
+        // A forwarded write is a slice of a receive buffer, all of which it would keep in memory.
+        let payload = write.proposal.payload
+        if payload.storageCapacity > 2 * payload.readableBytes + Self.maxSpareBytes {
+            write.proposal.payload = ByteBufferAllocator().buffer(buffer: payload)
         }
-        return Self.enqueue(write, in: &ordinary, released: released, options)
+        // Writes with priority have limits of their own, so that other writes cannot crowd them out.
+        let counted = write.cost.class.hasPriority ? (count: 0, cost: 0) : released
+        return withQueue(of: write.cost.class) { [options] in Self.enqueue(write, in: &$0, released: counted, options) }
     }
 
     private static func enqueue(
@@ -156,7 +185,7 @@ struct WriteAdmission {
     /// The reason to give for a write of this cost that would have to wait too long: the limit that holds it back.
     func overload(_ cost: WriteCost) -> Rejection {
         if cost.deadlines > 0, deadlineCredit.isExhausted { return .expiryBehind }
-        if cost.class != .reserved, paceCredit.isExhausted { return .engineBehind }
+        if !cost.class.hasPriority, paceCredit.isExhausted { return .engineBehind }
         return .overloaded
     }
 
@@ -184,15 +213,15 @@ struct WriteAdmission {
     }
 
     private mutating func remove(_ number: UInt64, of class: WriteCost.Class) {
-        if `class` == .reserved {
-            _ = reserved.remove(number)
-        } else {
-            _ = ordinary.remove(number)
-        }
+        withQueue(of: `class`) { _ = $0.remove(number) }
     }
 
-    /// Takes the turn of the next write that the limits allow, reserved ones first. The write stays in its queue.
+    /// Takes the turn of the next write that the limits allow, by priority. The write stays in its queue.
     private mutating func next(inFlight: WriteLoad, now: NodeInstant) -> (UInt64, ClientWrite)? {
+        if !renewals.isEmpty {
+            let open = FairQueue.Groups { allows(.renewal, $0, inFlight: inFlight) }
+            if let number = renewals.takeTurn(among: open, at: now) { return (number, renewals[number]) }
+        }
         if !reserved.isEmpty {
             let open = FairQueue.Groups { allows(.reserved, $0, inFlight: inFlight) }
             if let number = reserved.takeTurn(among: open, at: now) { return (number, reserved[number]) }
@@ -202,9 +231,9 @@ struct WriteAdmission {
         return (number, ordinary[number])
     }
 
-    /// Counts a released write against the pace and the limit on new deadlines. Reserved writes are free.
+    /// Counts a released write against the pace and the limit on new deadlines. Writes with priority are free.
     private mutating func charge(_ cost: WriteCost) {
-        guard cost.class != .reserved else { return }
+        guard !cost.class.hasPriority else { return }
         releasedCost += UInt64(cost.amount)
         paceCredit.spend(cost.amount)
         deadlineCredit.spend(cost.deadlines)
@@ -216,15 +245,12 @@ struct WriteAdmission {
     }
 
     private mutating func requeue(_ ticket: PrefetchTicket, _ work: MeasuredWork) {
-        if ticket.class == .reserved {
-            reserved.requeue(ticket.number, measured: work)
-        } else {
-            ordinary.requeue(ticket.number, measured: work)
-        }
+        withQueue(of: ticket.class) { $0.requeue(ticket.number, measured: work) }
     }
 
     /// Removes and returns the oldest write, if it arrived at `tick` or earlier.
     mutating func removeOldest(arrivedBy tick: NodeInstant) -> ClientWrite? {
+        if let write = renewals.oldest, write.tick <= tick { return renewals.removeOldest() }
         if let write = reserved.oldest, write.tick <= tick { return reserved.removeOldest() }
         guard let write = ordinary.oldest, write.tick <= tick else { return nil }
         return ordinary.removeOldest()

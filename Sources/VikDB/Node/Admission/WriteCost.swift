@@ -5,38 +5,51 @@ import VikWire
 /// measured before the write is proposed wherever the request does not bound it.
 struct WriteCost {
     enum Class {
-        /// Renewals, revocations, and token, history and archive commands, which never wait for other writes.
+        case renewal
+        /// Revocations, and token, history and archive commands.
         case reserved
         case small
         case bulk
+
+        /// Whether such writes wait only for others of their class.
+        var hasPriority: Bool { self == .renewal || self == .reserved }
     }
 
     /// For a put or delete that reads nothing.
     private static let perOperation = 256
-    /// For an operation or condition of a transaction, which reads its key.
+    /// For an operation, condition or get of a transaction, which reads its key.
     private static let perLookup = 1_024
     private static let perRevocation = 4 << 10
     /// Bounds the number of waiting range deletes, with each of which ``KeyOrder`` compares a new write.
-    private static let perRangeDelete = 64 << 10
-    /// A write that costs more than this is a bulk write.
+    private static let perQueuedRangeDelete = 64 << 10
+    /// A write is a bulk write if it costs more than the first of these, or has read more than the second from tables.
     private static let maxSmall = 32 << 10
-    /// This many keys hold up other writes only briefly, even if none is in memory.
+    private static let maxSmallReadBytes: Int = 256 << 10
+    /// This many keys hold up other writes only briefly if they are in memory, which is quick to check.
     private static let fewKeys: Int = 32
 
     private(set) var amount: Int
-    private(set) var `class`: Class
+    /// What its prefetch has read from tables, and what must therefore stay in the block cache until it is applied.
+    private(set) var readBytes: Int = 0
     /// The maximum number of keys that it gives a TTL.
     private(set) var deadlines = 0
-    /// Whether it renews leases, so that expiry must not overtake it.
-    private(set) var isRenewal = false
+    private var rangeDeletes: Int = 0
+    private(set) var `class`: Class
     /// Whether it touches keys, so that their expiry must not overtake it.
     private(set) var touchesKeys = false
     /// Whether it may read or rewrite so much that ``KeyPrefetch`` must go first.
-    var needsPrefetch: Bool = false
+    private(set) var needsPrefetch: Bool = false
 
+    /// Whether it renews leases, so that expiry must not overtake it.
+    var isRenewal: Bool { self.class == .renewal }
     var extendsLifetimes: Bool { isRenewal || touchesKeys }
+    /// What it takes of the ``WriteWindow``. Its reads take nothing of the pace, since they cause no flush or merge.
+    var inWindow: Int { max(amount, readBytes) }
+    /// What it takes of the room in a ``FairQueue``.
+    var inQueue: Int { amount + rangeDeletes * Self.perQueuedRangeDelete }
 
-    init(_ proposal: Proposal) {
+    /// - Parameter isCold: whether a transaction of a few single keys needs a prefetch all the same.
+    init(_ proposal: Proposal, isCold: (Transaction) -> Bool) {
         amount = proposal.bytes
         self.class = .small
         switch proposal.kind {
@@ -46,13 +59,14 @@ struct WriteCost {
             amount += Int(operations) * Self.perOperation
         case .transaction:
             amount += Self.perLookup
-            if let transaction = try? Transaction(from: proposal.payload) { add(transaction, proposal.reads) }
+            guard let transaction = try? Transaction(from: proposal.payload) else { break }
+            add(transaction, proposal.reads)
+            if !needsPrefetch { needsPrefetch = isCold(transaction) }
         case .lease:
             switch try? LeaseCommand(from: proposal.payload) {
             case .renew(let leases):
                 amount += leases.count * Self.perLookup
-                self.class = .reserved
-                isRenewal = true
+                self.class = .renewal
             case .end:
                 amount += Self.perRevocation
                 self.class = .reserved
@@ -69,25 +83,28 @@ struct WriteCost {
 
     private mutating func add(_ transaction: Transaction, _ reads: TransactionReads?) {
         let branches = [transaction.then, transaction.otherwise]
-        amount += transaction.conditions.count * Self.perLookup
-        for operation in branches.joined() {
-            amount += operation.rangeOfManyKeys == nil ? Self.perLookup : Self.perRangeDelete
-        }
+        let gets = reads.map { $0.then.count + $0.otherwise.count } ?? 0
+        amount += (transaction.conditions.count + branches.joined().count + gets) * Self.perLookup
+        rangeDeletes = branches.joined().count { $0.rangeOfManyKeys != nil }
         // Only one of the branches runs.
         for branch in branches { deadlines = max(deadlines, branch.count(where: \.mayAddDeadline)) }
         touchesKeys = branches.joined().contains(where: \.isTouch)
-        needsPrefetch = touchesKeys || transaction.maxKeysRead(with: reads) > Self.fewKeys
+        needsPrefetch = touchesKeys || rangeDeletes > 0 || transaction.maxKeysRead(with: reads) > Self.fewKeys
     }
 
     private mutating func classify() {
-        guard self.class != .reserved else { return }
-        self.class = amount <= Self.maxSmall ? .small : .bulk
+        guard !self.class.hasPriority else { return }
+        // Measuring a range may take long, which must not hold up the prefetches of small writes.
+        let hasUnmeasuredRange = needsPrefetch && rangeDeletes > 0
+        let isBulk = amount > Self.maxSmall || readBytes > Self.maxSmallReadBytes || hasUnmeasuredRange
+        self.class = isBulk ? .bulk : .small
     }
 
-    /// This cost, raised to what a trial run of the write has measured.
+    /// This cost, with what a trial run of the write has measured. That may make it a small write, or a bulk write.
     func corrected(by work: MeasuredWork) -> WriteCost {
         var cost = self
         cost.amount = max(amount, work.bytes + work.keys * Self.perOperation)
+        cost.readBytes = work.readBytes
         cost.needsPrefetch = false
         cost.classify()
         return cost

@@ -37,7 +37,7 @@ struct WriteWindow {
         return min(max(completedPerPeriod, bounds.lowerBound), bounds.upperBound)
     }
 
-    /// The window of writes that are not reserved, which the engine's recent speed limits too. It is at least 1, so an
+    /// The window of writes without priority, which the engine's recent speed limits too. It is at least 1, so an
     /// empty window admits any write.
     private var ordinarySize: Int {
         // Runs that take less than a tick in all say more about thread switches than about the engine.
@@ -80,7 +80,7 @@ struct WriteWindow {
     /// Whether another write of this class may be released. It may be larger than what is left of the window.
     func admits(_ class: WriteCost.Class, inFlight: WriteLoad) -> Bool {
         switch `class` {
-        case .reserved: inFlight.reserved < size
+        case .renewal, .reserved: inFlight[`class`] < size
         // Small writes keep a quarter of the window, even while bulk writes fill it.
         case .small: inFlight.ordinary < ordinarySize || inFlight.small < ordinarySize / 4
         case .bulk: inFlight.ordinary < ordinarySize

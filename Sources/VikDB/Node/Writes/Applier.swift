@@ -8,6 +8,7 @@ struct Applier {
     var stage: ApplyStage
     var stages = StageMarks()
     var prefetch: KeyPrefetch
+    var renewals: RenewalPredictor
     /// When the run on the apply lane began.
     private(set) var runStart: MonotonicInstant = .distantPast
     private let options: NodeOptions
@@ -17,6 +18,7 @@ struct Applier {
         self.options = options
         self.lanes = lanes
         prefetch = KeyPrefetch(lanes: lanes)
+        renewals = RenewalPredictor(lanes: lanes)
         stage = ApplyStage(applied: lanes.engine.appliedIndex)
     }
 
@@ -92,7 +94,8 @@ struct Applier {
                 replies.append(.unknown(.leadershipLost), to: write.caller)
                 continue
             }
-            let slow = note(write, appliedAt: time, &metrics)
+            let times = stages.times(of: write.index, from: write.since, to: time)
+            let slow = note(write, endedAt: time, times, &metrics)
             if case .decided(let decision, _) = result {
                 // A transaction that is only replayed under its idempotency key names its first run.
                 if decision.firstRun == 0 {
@@ -107,15 +110,35 @@ struct Applier {
         stages.forget(through: run.through)
     }
 
-    /// Records the stage timings of an applied write.
+    /// Replies to the committed renewals whose results are predicted.
+    ///
+    /// - Returns: their predictions.
+    mutating func finishPredicted(
+        in core: borrowing RaftCore, _ writes: inout WriteQueue, _ metrics: inout NodeMetrics,
+        _ replies: inout ReplyBatch
+    ) -> [RenewalPrediction] {
+        var finished: [RenewalPrediction] = []
+        // Looking up a mark drops the earlier ones, which unapplied writes still need.
+        var marks = stages
+        while let prediction = renewals.popCommitted(in: core) {
+            guard let write = writes.remove(prediction) else { continue }
+            let time = MonotonicClock.now
+            let slow = note(write, endedAt: time, marks.times(of: write.index, from: write.since, to: time), &metrics)
+            let result = CommandResult.leased(prediction.outcome)
+            replies.append(.written(version: write.index, result: result), stages: slow, to: write.caller)
+            finished.append(prediction)
+        }
+        return finished
+    }
+
+    /// Records the stage timings of a write that has its result.
     ///
     /// - Returns: the timings, if the write was slow enough to report them to its caller.
-    private mutating func note(
-        _ write: PendingWrites.Pending, appliedAt now: MonotonicInstant, _ metrics: inout NodeMetrics
-    )
-        -> WriteStages?
-    {
-        let (durable, committed) = stages.times(of: write.index, from: write.since, to: now)
+    private func note(
+        _ write: PendingWrites.Pending, endedAt now: MonotonicInstant,
+        _ times: (durable: MonotonicInstant, committed: MonotonicInstant), _ metrics: inout NodeMetrics
+    ) -> WriteStages? {
+        let (durable, committed) = times
         metrics.commitLatency.observe(now - write.since)
         metrics.queueTime.observe(write.since - write.admitted)
         metrics.logTime.observe(durable - write.since)

@@ -3,9 +3,9 @@ import VikWire
 /// Reads the keys of writes into the block cache, many at a time. The apply lane reads them one after another, and all
 /// later writes wait for it.
 ///
-/// A leader does this before it proposes a write that may read much. While lookups miss the cache, every node also does
-/// it for the entries that it logs, and again for those that are slow to apply: a flush or merge may have moved their
-/// keys since. Confined to the node's loop.
+/// A leader does this before it proposes a write that may read much, or whose keys are not in memory. While lookups
+/// miss the cache, every node also does it for the entries that it logs, and again for those that are slow to apply: a
+/// flush or merge may have moved their keys since. Confined to the node's loop.
 struct KeyPrefetch {
     /// The most groups of logged entries that are read at a time, so that jobs do not pile up behind a slow disk.
     private static let maxLoggedGroups: Int = 32
@@ -13,6 +13,9 @@ struct KeyPrefetch {
     private static let maxLookupsOfRun: Int = 1_000
     /// How long after a miss prefetching is worth its time.
     private static let missMemory: NodeDuration = .milliseconds(100)
+    /// The lookups of a compare-and-swap. Checking so few costs more than it saves, unless lookups are missing the
+    /// cache.
+    private static let maxUncheckedKeys: Int = 2
 
     private let lanes: NodeLanes
     /// The number of logged groups that are being read.
@@ -29,6 +32,12 @@ struct KeyPrefetch {
 
     /// Whether the engine's current run may be prefetched now.
     var acceptsRun: Bool { isWorthwhile && !isReadingRun }
+
+    /// Whether a transaction of a few single keys must be read ahead before it is proposed.
+    func isNeeded(by transaction: Transaction, _ reads: TransactionReads?) -> Bool {
+        let isWorthChecking = isWorthwhile || reads != nil || transaction.maxKeysRead(with: nil) > Self.maxUncheckedKeys
+        return isWorthChecking && !lanes.engine.view().isCheap(transaction, reads)
+    }
 
     /// Call once per tick.
     ///
@@ -68,10 +77,13 @@ struct KeyPrefetch {
         lanes.run(.prefetch) { [lanes] () throws(StorageError) in
             let view = lanes.engine.view()
             var lookups: [KeyLookup] = []
-            for entry in entries where entry.index > view.index && lookups.count < maxLookups {
-                lookups += try view.lookups(of: entry.kind, entry.payload)
+            var weight = 0
+            for entry in entries where entry.index > view.index && weight < maxLookups {
+                let ofEntry = try view.lookups(of: entry.kind, entry.payload)
+                lookups += ofEntry
+                weight += ofEntry.reduce(0) { $0 + $1.weight }
             }
-            return try ParallelRead.run(lookups, on: lanes) { .entriesPrefetched(cause) }
+            return try ParallelRead.run(lookups, on: lanes) { _ in .entriesPrefetched(cause) }
         }
     }
 
@@ -80,9 +92,10 @@ struct KeyPrefetch {
     func begin(_ proposal: Proposal, _ ticket: PrefetchTicket) {
         lanes.run(.prefetch) { [lanes] () throws(StorageError) in
             let lookups = try lanes.engine.view().lookups(of: proposal)
-            return try ParallelRead.run(lookups, on: lanes) { () throws(StorageError) in
-                let work = try lanes.engine.view().trialRun(of: proposal)
-                return .writePrefetched(ticket, work ?? MeasuredWork(keys: lookups.count))
+            return try ParallelRead.run(lookups, on: lanes) { read throws(StorageError) in
+                var work = try lanes.engine.view().trialRun(of: proposal) ?? MeasuredWork(keys: lookups.count)
+                work.readBytes += read.bytes
+                return .writePrefetched(ticket, work)
             }
         }
     }

@@ -2,7 +2,7 @@ import DequeModule
 import NIOCore
 import VikWire
 
-/// This node's proposals whose entries are not applied yet, in log order, which is also the order of their deadlines.
+/// This node's proposals that have no reply yet, in log order, which is also the order of their deadlines.
 struct PendingWrites {
     struct Pending {
         let index: LogIndex
@@ -39,6 +39,15 @@ struct PendingWrites {
     mutating func popFirst(through index: LogIndex) -> Pending? {
         guard let first = queue.first, first.index <= index else { return nil }
         return removeFirst()
+    }
+
+    /// Removes and returns the write with this entry, unless it has been removed before.
+    mutating func remove(at index: LogIndex, in term: Term) -> Pending? {
+        let position = queue.partitioningIndex { $0.index >= index }
+        guard position < queue.count, queue[position].index == index, queue[position].term == term else { return nil }
+        let removed = queue.remove(at: position)
+        forget(removed)
+        return removed
     }
 
     /// Removes and returns the first write, if it has timed out.

@@ -5,7 +5,7 @@ import VikWire
 /// The writes of this node's clients, from their release by ``WriteAdmission`` to the response.
 ///
 /// A write first waits to be proposed, for a while even without a known leader. Then it waits until its entry is
-/// applied here.
+/// applied here or, if it is a renewal whose result is certain, committed.
 struct WriteQueue {
     struct Admitted {
         var write: ClientWrite
@@ -28,16 +28,22 @@ struct WriteQueue {
     /// What this leader has proposed and not yet applied, including writes that have timed out.
     private var unapplied: Deque<Group> = []
     private var unappliedLoad = WriteLoad()
+    private var renewals: RenewalBacklog = RenewalBacklog()
     private var barrier: RevocationBarrier = RevocationBarrier()
 
     var count: Int { admitted.count + proposed.count }
-    var load: WriteLoad { admittedLoad + unappliedLoad }
+    /// What counts against the ``WriteWindow``.
+    var load: WriteLoad {
+        var proposedLoad = unappliedLoad
+        proposedLoad.renewal = renewals.load(unappliedCost: unappliedLoad.renewal)
+        return admittedLoad + proposedLoad
+    }
     var hasAdmitted: Bool { !admitted.isEmpty }
     /// The highest level needed by any write that has not been proposed yet.
     private(set) var neededLevel = Level.first
     /// False if there are only renewals and archive commands, so that a cluster without other writes logs no times.
     var mayChangeKeys: Bool {
-        admitted.contains { !$0.write.proposal.renewsLeases && $0.write.proposal.kind != .archive }
+        admitted.contains { !$0.write.cost.isRenewal && $0.write.proposal.kind != .archive }
     }
 
     /// Whether a renewal or touch that arrived at `tick` or earlier has not been proposed yet.
@@ -69,16 +75,13 @@ struct WriteQueue {
     /// command that may revoke a token stay admitted, except for renewals.
     ///
     /// If the cluster's level allows access tokens, the caller must first check ``areRevocationsApplied(_:applied:)``.
-    mutating func propose(to core: inout RaftCore, now: NodeInstant, deadline: NodeInstant, _ replies: inout ReplyBatch)
-    {
+    ///
+    /// - Returns: false if nothing was proposed, because too many bytes wait to be committed.
+    mutating func propose(to core: inout RaftCore, now: NodeInstant, deadline: NodeInstant) -> Bool {
         var revocation: Int?
         if neededLevel >= .tokens { revocation = moveRenewalsBeforeFirstRevocation() }
         let count = if let revocation { revocation + 1 } else { admitted.count }
-        guard let (first, term) = core.propose((0..<count).map { admitted[$0].write.proposal }) else {
-            // Too many bytes wait to be committed.
-            rejectAdmitted(.overloaded, &replies)
-            return
-        }
+        guard let (first, term) = core.propose((0..<count).map { admitted[$0].write.proposal }) else { return false }
         let since = MonotonicClock.now
         var load = WriteLoad()
         for offset in 0..<count {
@@ -90,11 +93,13 @@ struct WriteQueue {
             load.add(admitted[offset].write.cost)
         }
         unapplied.append(Group(last: first + count - 1, load: load, tick: now))
+        if load.renewal > 0 { renewals.noteProposed(cost: load.renewal, through: first + count - 1) }
         admittedLoad = admittedLoad - load
         unappliedLoad = unappliedLoad + load
         admitted.removeFirst(count)
         if admitted.isEmpty { neededLevel = .first }
         if let revocation { barrier.close(until: first + revocation) }
+        return true
     }
 
     /// Each revocation takes a commit of its own, and a lease must not have to outlast a series of them.
@@ -108,53 +113,39 @@ struct WriteQueue {
         return position + renewals.count
     }
 
-    /// Rejects the admitted writes whose authorization may no longer hold.
-    ///
-    /// - Returns: whether one of them was a renewal.
-    mutating func rejectOutdated(unless isHonored: (AuthorizationStamp) -> Bool, _ replies: inout ReplyBatch) -> Bool {
-        guard !admitted.allSatisfy({ isHonored($0.write.proposal.stamp) }) else { return false }
-        var wasRenewal = false
+    /// Removes and returns the admitted writes whose authorization may no longer hold.
+    mutating func removeOutdated(unless isHonored: (AuthorizationStamp) -> Bool) -> [ClientWrite] {
+        guard !admitted.allSatisfy({ isHonored($0.write.proposal.stamp) }) else { return [] }
+        return removeAdmitted { !isHonored($0.proposal.stamp) }
+    }
+
+    /// Removes and returns the admitted writes whose deadline is `tick` or earlier.
+    mutating func removeAdmitted(expiredAt tick: NodeInstant) -> [ClientWrite] {
+        let expired = admitted.prefix { $0.deadline <= tick }.map(\.write)
+        for write in expired { admittedLoad.remove(write.cost) }
+        admitted.removeFirst(expired.count)
+        return expired
+    }
+
+    /// Adapts the admitted writes to `level`. Removes and returns those that need a higher one.
+    mutating func lower(to level: Level) -> [ClientWrite] {
+        for position in admitted.indices {
+            admitted[position].write.proposal = admitted[position].write.proposal.lowered(to: level)
+        }
+        return removeAdmitted { $0.proposal.level > level }
+    }
+
+    private mutating func removeAdmitted(where isRemoved: (ClientWrite) -> Bool) -> [ClientWrite] {
+        var removed: [ClientWrite] = []
         for held in takeAdmitted() {
-            if isHonored(held.write.proposal.stamp) {
-                admit(held.write, deadline: held.deadline)
-            } else {
-                replies.append(.notApplied(.tokensChanged), to: held.write.caller)
-                wasRenewal = wasRenewal || held.write.proposal.renewsLeases
-            }
+            if isRemoved(held.write) { removed.append(held.write) } else { admit(held.write, deadline: held.deadline) }
         }
-        return wasRenewal
+        return removed
     }
 
-    /// Rejects admitted writes that have waited for a leader until their deadline.
-    ///
-    /// - Parameter now: the current tick; nil to reject all of them.
-    /// - Returns: whether one of them was a renewal or a touch.
-    @discardableResult
-    mutating func rejectAdmitted(_ rejection: Rejection, expiredAt now: NodeInstant? = nil, _ replies: inout ReplyBatch)
-        -> Bool
-    {
-        var wasRenewal = false
-        var count = admitted.count
-        if let now, let firstInTime = admitted.firstIndex(where: { $0.deadline > now }) { count = firstInTime }
-        for held in admitted.prefix(count) {
-            admittedLoad.remove(held.write.cost)
-            replies.append(.notApplied(rejection), to: held.write.caller)
-            if held.write.cost.extendsLifetimes { wasRenewal = true }
-        }
-        admitted.removeFirst(count)
-        return wasRenewal
-    }
-
-    /// Adapts the admitted writes to `level`, and rejects those that need a higher one.
-    mutating func lower(to level: Level, _ replies: inout ReplyBatch) {
-        for var held in takeAdmitted() {
-            held.write.proposal = held.write.proposal.lowered(to: level)
-            if held.write.proposal.level > level {
-                replies.append(.notApplied(.notEnabled), to: held.write.caller)
-            } else {
-                admit(held.write, deadline: held.deadline)
-            }
-        }
+    /// Rejects all admitted writes of a node that has stopped keeping time.
+    mutating func rejectAdmitted(_ rejection: Rejection, _ replies: inout ReplyBatch) {
+        for held in takeAdmitted() { replies.append(.notApplied(rejection), to: held.write.caller) }
     }
 
     /// Removes and returns the admitted writes.
@@ -163,6 +154,9 @@ struct WriteQueue {
         neededLevel = .first
         return exchange(&admitted, with: [])
     }
+
+    /// Takes the renewals up to `index` out of the ``load``.
+    mutating func noteCommitted(through index: LogIndex) { renewals.noteCommitted(through: index) }
 
     /// Takes the entries up to `index` out of the ``load``, and tells the window how long they took.
     ///
@@ -182,6 +176,7 @@ struct WriteQueue {
     mutating func forgetUnapplied() {
         unapplied = []
         unappliedLoad = WriteLoad()
+        renewals = RenewalBacklog()
     }
 
     /// The reads that clients attached to the entries up to `index`.
@@ -192,6 +187,11 @@ struct WriteQueue {
     /// Removes and returns the first proposed write, if its entry is not after `index`.
     mutating func popApplied(through index: LogIndex) -> PendingWrites.Pending? {
         proposed.popFirst(through: index)
+    }
+
+    /// Removes and returns the renewal that a prediction is for, if it has no reply yet.
+    mutating func remove(_ prediction: RenewalPrediction) -> PendingWrites.Pending? {
+        proposed.remove(at: prediction.index, in: prediction.term)
     }
 
     /// Answers the proposed writes that have timed out.

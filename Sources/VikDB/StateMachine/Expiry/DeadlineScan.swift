@@ -65,6 +65,14 @@ package struct DeadlineScan: Sendable {
         due = sized.sorted { $0.keys < $1.keys }.prefix(limit).map(\.deadline)
     }
 
+    /// Leaves all but the first `count` deadlines to later entries.
+    mutating func cut(to count: Int) {
+        guard count < due.count else { return }
+        due.removeLast(due.count - count)
+        isCut = true
+        hasBacklog = true
+    }
+
     /// - Returns: the key at which the due deadlines that it found end.
     private mutating func findOldest(_ view: EngineView, before now: ClusterTime, limit: Int) throws(StorageError)
         -> [UInt8]

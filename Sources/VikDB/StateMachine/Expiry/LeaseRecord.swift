@@ -31,6 +31,8 @@ package struct LeaseRecord: Equatable {
         listedDeadline = deadline
     }
 
+    func hasExpired(at time: ClusterTime) -> Bool { deadline < time }
+
     /// Whether a recount is affordable: the first one, one long after the last, or one after many keys were added.
     func mayCountKeys(at index: LogIndex) -> Bool {
         if countedAt == 0 || index >= countedAt + Self.entriesBetweenCounts { return true }

@@ -23,7 +23,7 @@ extension TransactionEvaluation {
         return try storedRecord(key)
     }
 
-    private mutating func lease(_ id: LeaseID) throws(StorageError) -> LeaseRecord? {
+    mutating func lease(_ id: LeaseID) throws(StorageError) -> LeaseRecord? {
         guard let stored = try record(.lease(id)) else { return nil }
         guard let record = LeaseRecord(stored) else { throw .damagedRecord("lease \(id)") }
         return record
@@ -198,7 +198,7 @@ extension TransactionEvaluation {
         return LeaseID.firstOffset(in: configuration.clusterID)
     }
 
-    /// Deletes a lease with its keys and records.
+    /// Deletes a lease with its keys and records. ``LeaseHazards`` must know every kind of entry that gets here.
     ///
     /// - Returns: the keys deleted with the lease; nil if there is no such lease.
     private mutating func end(_ id: LeaseID) throws(StorageError) -> [[UInt8]]? {
@@ -291,7 +291,7 @@ extension TransactionEvaluation {
                     set(.deadline(deadline), nil)
                     continue
                 }
-                if lease.deadline < time {
+                if lease.hasExpired(at: time) {
                     leased += try end(id) ?? []
                     continue
                 }

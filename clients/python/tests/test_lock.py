@@ -1,6 +1,7 @@
 import asyncio
 import base64
 import contextlib
+import functools
 import http.client
 import itertools
 import json
@@ -212,6 +213,31 @@ def test_a_lease_is_counted_from_when_its_renewal_was_sent(fake_node):
         granted = keeper._renewed_at
         eventually(lambda: keeper._renewed_at != granted)
         assert keeper._renewed_at <= arrivals[-1]
+
+
+@pytest.mark.parametrize("answered", [1, 2], ids=["slow", "silent"])
+async def test_a_renewal_is_also_sent_elsewhere_and_the_first_response_counts(fake_node, answered):
+    is_sent_twice, is_over = threading.Event(), threading.Event()
+
+    def respond(number, request):
+        if number == 2:
+            is_sent_twice.set()
+        (is_sent_twice if number == answered else is_over).wait(PATIENCE)
+        return success(gone=[])
+
+    def stay_silent(request):
+        is_over.wait(PATIENCE)
+        return HANG_UP
+
+    first = fake_node(functools.partial(respond, 1), stay_silent)
+    second = fake_node(functools.partial(respond, 2), stay_silent)
+    router = vikdb.AsyncClient([first.url, second.url])._router.branch(max_silence=0.5)
+    keeper = _keeper.LeaseKeeper(router, 7, 30, _keeper.now() - 10)
+    try:
+        await keeper._renew()
+    finally:
+        is_over.set()
+    assert not keeper._is_due
 
 
 def test_a_lease_that_cannot_be_renewed_is_not_revoked_before_its_block_ends(fake_node):

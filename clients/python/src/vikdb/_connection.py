@@ -52,6 +52,14 @@ def lacks_descriptors(error: OSError) -> bool:
     return error.errno in (errno.EMFILE, errno.ENFILE) and not isinstance(error, ssl.SSLError)
 
 
+def has_spare_descriptor() -> bool:
+    try:
+        socket.socket().close()
+    except OSError as error:
+        return not lacks_descriptors(error)
+    return True
+
+
 def _finalize_last(sock: socket.socket, owner: object) -> None:
     """Lets a forgotten pool close the socket before the socket's own finalizer warns that it is open.
 

@@ -1,15 +1,18 @@
 """Keeps a lease alive, and knows until when it is certain to be valid."""
 
 import asyncio
+import dataclasses
 import itertools
 
 from ._clock import now
+from ._connection import has_spare_descriptor
 from ._errors import AccessDenied, Error, LeaseLost, Unavailable
 from ._log import logger
-from ._messages import Request, encode
+from ._messages import Request, Response, encode
 from ._operations import Operations
 from ._retry import Backoff
 from ._router import Router
+from ._runtime import race
 from ._turnstile import Lane
 
 # Fractions of the time to live, counted from when the last successful renewal was sent.
@@ -126,7 +129,7 @@ class LeaseKeeper:
         max_silence = min(self._router.max_silence, self._ttl / 10)
         router = self._router.without_lane().branch(timeout=deadline - sent, max_silence=max_silence)
         body = encode({"ids": [keeper.id for keeper in keepers]})
-        gone = (await router.send(Request("POST", "/lease/renew", body, is_write=True))).fields["gone"]
+        gone = (await _send_to_any(router, Request("POST", "/lease/renew", body, is_write=True))).fields["gone"]
         if self.id in gone:
             raise LeaseLost("the lease was ended")
         for keeper in keepers:
@@ -135,3 +138,22 @@ class LeaseKeeper:
 
     def _time_at(self, fraction: float) -> float:
         return self._renewed_at + fraction * self._ttl
+
+
+async def _send_to_any(router: Router, request: Request) -> Response:
+    """Keeps waiting for a silent node while it tries the others.
+
+    That node may be frozen. But all disks may be slow instead, and then a new attempt queues behind the earlier ones.
+    """
+    # Only giving up the first connection would make room for a second.
+    if not has_spare_descriptor():
+        return await router.send(request)
+    position, turn = router.route.position, router.route.turn
+
+    async def send_elsewhere() -> Response:
+        await asyncio.sleep(router.max_silence)
+        router.distrust(router.route.endpoints[position])
+        router.route.move_past(position, turn)
+        return await router.send(request)
+
+    return await race(router.send(dataclasses.replace(request, poll_time=router.timeout)), send_elsewhere())

@@ -15,8 +15,8 @@ import VikWire
     }
 
     /// Forwarded writes require cluster level 2.
-    private static func firstAppend(to node: ShellHarness) -> Message {
-        let configuration = node.configuration.raising(to: .transactions)
+    private static func firstAppend(to node: ShellHarness, level: Level = .transactions) -> Message {
+        let configuration = node.configuration.raising(to: level)
         return .append(
             AppendRequest(
                 term: 1, previousIndex: 0, previousTerm: 0, commit: 1,
@@ -51,6 +51,25 @@ import VikWire
             Issue.record("\(String(describing: node.outcome(of: requestID)))")
             return
         }
+    }
+
+    /// Serializable reads on etcd's routes wait for that index.
+    @Test func renewalDoesNotAdvanceTheForwardedIndex() throws {
+        let node = try ShellHarness(members: 3)
+        node.step(Self.firstAppend(to: node, level: .lifetimes), from: 2)
+        node.run(.log, .apply)
+        func forward(_ proposal: Proposal, answeredWith outcome: ForwardedReply.Outcome) throws {
+            let requestID = node.propose(proposal)
+            node.run()
+            let write = try #require(Self.sent(by: node).first)
+            node.step(.forwardedReply(ForwardedReply(id: write.id, outcome: outcome)), from: 2)
+            node.run()
+            #expect(node.isWritten(requestID))
+        }
+        try forward(Self.put(), answeredWith: .applied(7))
+        let renewal = Self.forwarded(Proposal(LeaseCommand.renew([5])))
+        try forward(renewal, answeredWith: .leased(9, .renewed(shortestTTL: .seconds(5), gone: [])))
+        #expect(node.status.forwardedIndex == 7)
     }
 
     /// Like any write, it waits for a leader. It is then forwarded instead of redirected.

@@ -130,8 +130,8 @@ package struct NodeStatus: Sendable, Equatable {
     package var commitIndex: LogIndex = 0
     package var appliedIndex: LogIndex = 0
     package var lastIndex: LogIndex = 0
-    /// The newest entry of a write that this node has forwarded. Its client may get the response before it is applied
-    /// here.
+    /// The newest entry of a write that this node has forwarded, other than a renewal. Its client may get the response
+    /// before it is applied here.
     package var forwardedIndex: LogIndex = 0
     /// The members, as far as this node knows them. The leader adds their progress.
     package var members: [MemberStatus] = []

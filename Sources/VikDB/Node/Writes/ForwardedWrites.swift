@@ -24,7 +24,8 @@ struct ForwardedWrites {
     private var lastID: UInt64
     /// The last leader that this node knew.
     private var leader: MemberID?
-    /// The highest version that a leader has reported for these writes.
+    /// The highest version that a leader has reported for these writes. Renewals do not count: they change no key, and
+    /// may get their replies long before any node has applied them.
     private(set) var newestVersion: LogIndex = 0
     private var sinks: [MemberID: ReplySink<WriteOutcome>] = [:]
 
@@ -67,7 +68,7 @@ struct ForwardedWrites {
             return .answersOtherwise(reply.id)
         }
         if case .written(let version, _) = outcome {
-            newestVersion = max(newestVersion, version)
+            if !write.cost.isRenewal { newestVersion = max(newestVersion, version) }
             window.complete(cost: write.cost.amount, latency: now - write.tick)
         }
         replies.append(outcome, to: write.caller)

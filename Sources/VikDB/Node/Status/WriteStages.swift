@@ -50,19 +50,19 @@ struct StageMarks {
     }
 
     /// When the entry at `index` became durable locally and when it was committed, given that it was proposed at
-    /// `start` and applied at `end`. Called in log order.
-    mutating func times(of index: LogIndex, from start: MonotonicInstant, to end: MonotonicInstant) -> (
+    /// `start` and answered at `end`.
+    func times(of index: LogIndex, from start: MonotonicInstant, to end: MonotonicInstant) -> (
         durable: MonotonicInstant, committed: MonotonicInstant
     ) {
-        let committed = max(Self.time(of: index, &committed) ?? end, start)
-        let durable = max(Self.time(of: index, &durable) ?? committed, start)
+        let committed = max(Self.time(of: index, in: committed) ?? end, start)
+        let durable = max(Self.time(of: index, in: durable) ?? committed, start)
         return (min(durable, committed), committed)
     }
 
-    /// The time of the first mark that covers `index`, if there is one. Earlier marks are dropped.
-    private static func time(of index: LogIndex, _ marks: inout Deque<Mark>) -> MonotonicInstant? {
-        while let first = marks.first, first.index < index { marks.removeFirst() }
-        return marks.first?.time
+    /// The time of the first mark that covers `index`, if there is one.
+    private static func time(of index: LogIndex, in marks: Deque<Mark>) -> MonotonicInstant? {
+        let position = marks.partitioningIndex { $0.index >= index }
+        return position < marks.count ? marks[position].time : nil
     }
 
     /// Discards the marks up to `index`, which are no longer needed.

@@ -118,12 +118,10 @@ struct Applier {
         _ replies: inout ReplyBatch
     ) -> [RenewalPrediction] {
         var finished: [RenewalPrediction] = []
-        // Looking up a mark drops the earlier ones, which unapplied writes still need.
-        var marks = stages
         while let prediction = renewals.popCommitted(in: core) {
             guard let write = writes.remove(prediction) else { continue }
             let time = MonotonicClock.now
-            let slow = note(write, endedAt: time, marks.times(of: write.index, from: write.since, to: time), &metrics)
+            let slow = note(write, endedAt: time, stages.times(of: write.index, from: write.since, to: time), &metrics)
             let result = CommandResult.leased(prediction.outcome)
             replies.append(.written(version: write.index, result: result), stages: slow, to: write.caller)
             finished.append(prediction)

@@ -72,6 +72,17 @@ import VikWire
         #expect(node.status.forwardedIndex == 7)
     }
 
+    @Test func largeRenewalsThatAwaitTheirRepliesHoldUpNoOther() throws {
+        let node = try ShellHarness(members: 3)
+        node.step(Self.firstAppend(to: node, level: .lifetimes), from: 2)
+        node.run(.log, .apply)
+        for count in [1_000, 1_000, 1_000, 1] {
+            _ = node.propose(Self.forwarded(Proposal(LeaseCommand.renew(Array(repeating: 5, count: count)))))
+            node.run()
+        }
+        #expect(Self.sent(by: node).count == 4)
+    }
+
     /// Like any write, it waits for a leader. It is then forwarded instead of redirected.
     @Test func writeIsForwardedOnceALeaderIsKnown() throws {
         let node = try ShellHarness(members: 3)

@@ -100,6 +100,14 @@ struct WriteCost {
         self.class = isBulk ? .bulk : .small
     }
 
+    /// This cost at a follower that awaits the leader's reply. A renewal may be waiting for the leader's engine, and
+    /// must not hold up later ones. So it counts only for its size, and the leader limits its lookups.
+    func whileForwarded(_ proposal: Proposal) -> WriteCost {
+        var cost = self
+        if isRenewal { cost.amount = proposal.bytes + Self.perLookup }
+        return cost
+    }
+
     /// This cost, with what a trial run of the write has measured. That may make it a small write, or a bulk write.
     func corrected(by work: MeasuredWork) -> WriteCost {
         var cost = self

@@ -46,11 +46,11 @@ struct ForwardedWrites {
         // Forget the known leader. Otherwise, if leadership returned to it before the next tick, `follow` would see no
         // change, and this write would wait for a deposed leader until its deadline.
         if self.leader != leader { self.leader = nil }
-        load.add(write.cost)
+        let cost = write.cost.whileForwarded(write.proposal)
+        load.add(cost)
         if write.proposal.reads != nil { readers += 1 }
         waiting[lastID] = Waiting(
-            leader: leader, proposal: write.proposal, cost: write.cost, tick: now, deadline: deadline,
-            caller: write.caller)
+            leader: leader, proposal: write.proposal, cost: cost, tick: now, deadline: deadline, caller: write.caller)
         return lastID
     }
 

@@ -153,6 +153,16 @@ import VikWire
         #expect(Self.missesOfApplying(node) < 5)
     }
 
+    @Test func rangeThatExceedsTheCacheIsNotReadAgainAndAgainWhileItsEntryWaits() throws {
+        let node = try Self.coldNode(cacheBytes: 1 << 20)
+        _ = node.propose(Proposal(Transaction(then: [.deleteRange(start: Self.keys[0], end: [], limit: nil)])))
+        node.tick(10, running: [.log])
+        let misses = node.engine.statistics.blockCache.misses
+        node.tick(10, running: [.log])
+        #expect(node.core.commit > node.engine.appliedIndex)
+        #expect(node.engine.statistics.blockCache.misses == misses)
+    }
+
     @Test func touchesOfLargeValuesTakeTheirSizeOfTheWindow() throws {
         let node = try ShellHarness(options: NodeOptions())
         for number in 0..<8 { _ = node.put("file\(number)", bytes: 1_000_000) }

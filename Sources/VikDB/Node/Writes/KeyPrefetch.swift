@@ -21,6 +21,8 @@ struct KeyPrefetch {
     /// The number of logged groups that are being read.
     private var loggedGroups: Int = 0
     private var isReadingRun: Bool = false
+    /// The engine's applied index when a run was last read.
+    private var runReadAt: LogIndex?
     private var misses: UInt64 = 0
     private var lastMiss: NodeInstant?
     /// Whether a lookup has missed the cache within ``missMemory``.
@@ -57,13 +59,16 @@ struct KeyPrefetch {
             return
         }
         loggedGroups += 1
-        read(entries, maxLookups: .max, .logged)
+        read(entries, maxLookups: .max, readsRanges: true, .logged)
     }
 
     /// - Parameter entries: those that the engine is applying.
     mutating func begin(run entries: [Entry]) {
         isReadingRun = true
-        read(entries, maxLookups: Self.maxLookupsOfRun, .slowRun)
+        // A range may exceed the cache. Reading it again and again would only evict what the engine needs next.
+        let applied = lanes.engine.appliedIndex
+        read(entries, maxLookups: Self.maxLookupsOfRun, readsRanges: applied != runReadAt, .slowRun)
+        runReadAt = applied
     }
 
     mutating func finish(_ cause: PrefetchCause) {
@@ -73,13 +78,13 @@ struct KeyPrefetch {
         }
     }
 
-    private func read(_ entries: [Entry], maxLookups: Int, _ cause: PrefetchCause) {
+    private func read(_ entries: [Entry], maxLookups: Int, readsRanges: Bool, _ cause: PrefetchCause) {
         lanes.run(.prefetch) { [lanes] () throws(StorageError) in
             let view = lanes.engine.view()
             var lookups: [KeyLookup] = []
             var weight = 0
             for entry in entries where entry.index > view.index && weight < maxLookups {
-                let ofEntry = try view.lookups(of: entry.kind, entry.payload)
+                let ofEntry = try view.lookups(of: entry.kind, entry.payload).filter { readsRanges || $0.range == nil }
                 lookups += ofEntry
                 weight += ofEntry.reduce(0) { $0 + $1.weight }
             }

@@ -50,10 +50,10 @@ package struct HTTPFailure: Error, Equatable, Sendable {
         self.closes = closes
     }
 
-    /// This error as the response to a write that never reached the node.
-    func ofWrite(unless isRead: Bool) -> HTTPFailure {
+    /// This error as the response to a write that has certainly changed nothing.
+    func markedAsNotApplied() -> HTTPFailure {
         var failure = self
-        if !isRead { failure.outcome = .notApplied }
+        failure.outcome = .notApplied
         return failure
     }
 

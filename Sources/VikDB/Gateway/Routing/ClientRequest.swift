@@ -86,7 +86,7 @@ final class ClientRequest {
             if let isAsked = try RequestTarget.asksToForward(target) { return isAsked }
             return byDefault || endpoint.traits.contains(.isForwarded)
         } catch {
-            throw error.ofWrite(unless: !endpoint.isWrite)
+            throw endpoint.isWrite ? error.markedAsNotApplied() : error
         }
     }
 

@@ -227,7 +227,7 @@ enum EndpointTable {
                 try check(query, for: endpoint)
                 return (endpoint, handler)
             } catch {
-                let failure = error.ofWrite(unless: !endpoint.isWrite)
+                let failure = endpoint.isWrite ? error.markedAsNotApplied() : error
                 guard hasBody, endpoint.body == nil, failure.status == .badRequest else { throw failure }
                 return (endpoint, DeferredRejection(failure: failure))
             }
@@ -306,7 +306,8 @@ private final class Resource: Sendable {
 
     func rejection(of method: RequestMethod) -> HTTPFailure {
         let allowed = RequestMethod.allCases.filter { known in endpoints.contains { $0.methods.contains(known) } }
-        let isRead = method == .get || method == .head || !endpoints.contains(where: \.isWrite)
-        return .methodNotAllowed(allowed).ofWrite(unless: isRead)
+        let failure = HTTPFailure.methodNotAllowed(allowed)
+        let isMeantToWrite = method != .get && method != .head && endpoints.contains(where: \.isWrite)
+        return isMeantToWrite ? failure.markedAsNotApplied() : failure
     }
 }

@@ -105,7 +105,7 @@ extension HTTPFailure {
         case .then, .otherwise: nil
         case .rejected: tooManyDeletedKeys
         case .leaseOver: leaseNotFound(decision.lease)
-        case .leaseForbidden: leaseForbidden(decision.lease).ofWrite(unless: false)
+        case .leaseForbidden: leaseForbidden(decision.lease).markedAsNotApplied()
         case .leaseFull:
             HTTPFailure(
                 .tooLarge,

@@ -8,7 +8,7 @@ extension HTTPFailure {
         guard identity.kind != .anonymous else {
             var failure = HTTPFailure(
                 .unauthorized, "this request needs a token: send \(forms), or set VIKDB_TOKEN for vikdb")
-            failure.etcdError = EtcdError(.invalidArgument, "etcdserver: user name is empty")
+            failure.cause = .tokenMissing
             return failure
         }
         return HTTPFailure(
@@ -29,7 +29,7 @@ extension HTTPFailure {
 
     private static func denied(_ message: String) -> HTTPFailure {
         var failure = HTTPFailure(.forbidden, message)
-        failure.etcdError = EtcdError(.permissionDenied, "etcdserver: permission denied")
+        failure.cause = .rightMissing
         return failure
     }
 

@@ -58,9 +58,9 @@ final class Authenticator {
     private let root: Rotating<Token?>?
     private var current: Generation?
     private(set) var policy = TokenPolicy()
-    /// Valid headers, so that most requests need no SHA-256. etcd's routes accept more forms than the others.
+    /// Valid headers, so that most requests need no SHA-256. Routes that accept sessions have their own.
     private var cached: [String: Identity] = [:]
-    private var cachedForEtcd: [String: Identity] = [:]
+    private var cachedWithSessions: [String: Identity] = [:]
 
     init(tokens: any TokenDirectory, root: Rotating<Token?>?) {
         self.tokens = tokens
@@ -78,23 +78,26 @@ final class Authenticator {
             current = generation
             policy = tokens.policy
             cached = [:]
-            cachedForEtcd = [:]
+            cachedWithSessions = [:]
         }
         return generation
     }
 
     /// Call ``refresh()`` first.
-    func identity(of header: String?, isEtcd: Bool) -> Identity {
+    ///
+    /// - Parameter acceptsSessions: also allows a header without a scheme, which is how clients send a session.
+    func identity(of header: String?, acceptsSessions: Bool) -> Identity {
         guard let header else { return .anonymous }
-        if let known = isEtcd ? cachedForEtcd[header] : cached[header] { return known }
-        guard let credentials = Credentials(header: header), isEtcd || !credentials.isBare else { return .malformed }
-        let identity = identity(of: credentials, acceptsSessions: isEtcd)
+        if let known = acceptsSessions ? cachedWithSessions[header] : cached[header] { return known }
+        guard let credentials = Credentials(header: header) else { return .malformed }
+        guard acceptsSessions || !credentials.isBare else { return .malformed }
+        let identity = identity(of: credentials, acceptsSessions: acceptsSessions)
         guard identity.kind == .valid else { return identity }
-        if cached.count + cachedForEtcd.count >= Self.maxCached {
+        if cached.count + cachedWithSessions.count >= Self.maxCached {
             cached = [:]
-            cachedForEtcd = [:]
+            cachedWithSessions = [:]
         }
-        if isEtcd { cachedForEtcd[header] = identity } else { cached[header] = identity }
+        if acceptsSessions { cachedWithSessions[header] = identity } else { cached[header] = identity }
         return identity
     }
 

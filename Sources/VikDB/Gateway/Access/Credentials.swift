@@ -7,7 +7,7 @@ struct Credentials {
 
     let name: String
     let secret: TokenSecret
-    /// The header has no scheme, which is how etcd's clients send it.
+    /// The header has no scheme. See ``Dialect/acceptsSessions``.
     private(set) var isBare = false
 
     /// Returns nil if no token can have this name.

@@ -159,7 +159,7 @@ final class RequestAccess {
         let needsIdentity =
             policy.version > 0 || endpoint.rejectionOfOthers != nil || endpoint.traits.contains(.concernsTokens)
         guard needsIdentity else { return }
-        identity = authenticator.identity(of: context.authorization, isEtcd: context.isEtcd)
+        identity = authenticator.identity(of: context.authorization, acceptsSessions: context.acceptsSessions)
         if identity.kind == .valid || actor.kind != .valid { actor = identity }
         guard identity.kind == .valid, !isUseNoted else { return }
         isUseNoted = true

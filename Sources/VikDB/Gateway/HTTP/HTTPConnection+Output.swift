@@ -90,13 +90,12 @@ extension HTTPConnection {
         let isWrite = request?.endpoint.isWrite ?? isRejectedWrite
         if isWrite, failure.outcome == nil { failure.outcome = .notApplied }
         if request?.hasOpenAttempt == true { failure.outcome = .unknown }
-        if isEtcd, request?.endpoint.traits.contains(.isEtcdKeepAlive) == true { failure.markAsUnavailable() }
         request?.noteEnd(with: failure)
-        answer(response(to: failure), closes: failure.closes, because: failure.message)
+        answer(response(to: failure, of: request?.endpoint), closes: failure.closes, because: failure.message)
     }
 
-    private func response(to failure: HTTPFailure) -> Response {
-        var response: Response = isEtcd ? .etcdFailed(failure) : .failed(failure)
+    private func response(to failure: HTTPFailure, of endpoint: Endpoint? = nil) -> Response {
+        var response = dialect.response(to: failure, of: endpoint)
         response.offersBasic = response.status == .unauthorized && !mayShowDialog
         return response
     }
@@ -106,7 +105,7 @@ extension HTTPConnection {
         because reason: String? = nil
     ) {
         stopCheckingToken()
-        if isEtcd { request?.cleanUp() }
+        if dialect.needsCleanup { request?.cleanUp() }
         // A stream that has begun cannot be followed by another response.
         guard source == nil else { return close() }
         guard case .respond(let framing) = report(.answer(closes: closes)) else { return close() }
@@ -123,7 +122,7 @@ extension HTTPConnection {
         if framing.connection == .close { return linger() }
         request = nil
         isRejectedWrite = false
-        isEtcd = false
+        dialect = .native
         allowedOrigin = nil
         dropBody()
     }
@@ -139,14 +138,11 @@ extension HTTPConnection {
         }
         if isFirst, var head = request?.head(at: index) {
             head.extent = isHTTP10 ? .untilClose : .chunked
-            // After "Connection: close", Python's http.client detaches the socket from its connection. Patroni then
-            // cannot interrupt a watch at a hung node, and demotes its primary.
-            let framing = ResponseFraming(isEtcd && !isHTTP10 ? .keep : .close)
+            let framing = dialect.streamFraming(isHTTP10: isHTTP10)
             write(head.encoded(framing, loop.commonFields, allowing: allowedOrigin))
         }
         if !exchange.omitsBody {
-            // etcd's watch messages are framed by their encoder.
-            let bytes = isHTTP10 || isEtcd ? part : part.asChunk(isLast: isLast)
+            let bytes = dialect.framed(part, isLast: isLast, isHTTP10: isHTTP10)
             guard hold(bytes, slot: slot) else { return close() }
             write(bytes, isPart: !isEnd)
         }

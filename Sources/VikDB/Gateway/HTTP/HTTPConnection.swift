@@ -47,8 +47,8 @@ final class HTTPConnection: ChannelDuplexHandler {
     /// The request in progress is a write whose header fields were rejected.
     var isRejectedWrite = false
     var isHTTP10 = false
-    /// The request in progress is for one of etcd's routes, so errors have etcd's shape.
-    var isEtcd = false
+    /// The API of the request in progress. It is known even if the request is rejected before it is routed.
+    var dialect = Dialect.native
     /// Times the request in progress; nil without `-slow-request`.
     var timer: RequestTimer?
     /// The source of the response being streamed. While it is set, no other response can be sent.
@@ -70,8 +70,8 @@ final class HTTPConnection: ChannelDuplexHandler {
     /// How soon after its request a client closes its side if it still waits for the response.
     private static let halfCloseTime: TimeAmount = .milliseconds(20)
     private(set) var input: Input = .open
-    /// When the last request to etcd's routes was complete. Only those write in several steps.
-    private var etcdRequestTime: NIODeadline = .distantPast
+    /// When the last request was complete whose dialect ``Dialect/needsCleanup``. Others do not read the clock.
+    private var requestTime: NIODeadline = .distantPast
 
     /// Starts small, because few clients pipeline requests.
     @exclusivity(unchecked) var queue = CircularBuffer<HTTPServerRequestPart>(initialCapacity: 1)
@@ -181,7 +181,7 @@ final class HTTPConnection: ChannelDuplexHandler {
             }
         }
         if case .backup(let id)? = source { loop.service.abandonBackup(id) }
-        if isEtcd { request?.cleanUp() }
+        if dialect.needsCleanup { request?.cleanUp() }
         dropBody()
         if let slot { loop.remove(slot: slot) }
         slot = nil
@@ -235,7 +235,7 @@ final class HTTPConnection: ChannelDuplexHandler {
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
         switch event {
         case ChannelEvent.inputClosed:
-            let isLate = isEtcd && queue.isEmpty && loop.eventLoop.now > etcdRequestTime + Self.halfCloseTime
+            let isLate = dialect.needsCleanup && queue.isEmpty && loop.eventLoop.now > requestTime + Self.halfCloseTime
             input = isLate ? .abandoned : .halfClosed
             if let slot { loop.noteInputClosed(slot: slot) }
             perform(report(.inputClosed))
@@ -343,7 +343,7 @@ final class HTTPConnection: ChannelDuplexHandler {
     /// Makes every decision that needs only the head: redirects, rejections, and the response to `Expect`.
     private func begin(_ head: HTTPRequestHead) {
         isHTTP10 = head.version.minor == 0
-        isEtcd = loop.options.servesEtcdRoutes && EtcdRoutes.contains(head.uri)
+        dialect = Dialect(of: head.uri, on: loop)
         pieces = (count: 0, bytes: 0)
         stopCheckingToken()
         var framing = ResponseFraming(omitsBody: RequestMethod(head.method) == .head)
@@ -392,8 +392,7 @@ final class HTTPConnection: ChannelDuplexHandler {
         guard reportHead(framing, awaitsContinue: fields.expectsContinue && fields.hasBody) else { return }
         do throws(HTTPFailure) {
             let request = try ClientRequest(
-                RequestMethod(head.method), head.uri, isEtcd: isEtcd, fields, from: context?.channel.remoteAddress, loop
-            )
+                RequestMethod(head.method), head.uri, in: dialect, fields, from: context?.channel.remoteAddress, loop)
             self.request = request
             let requestLimits = try request.requestLimits(fields, isReserved: isReserved, isLocal: isLocal)
             tokenID = request.tokenID
@@ -445,7 +444,7 @@ final class HTTPConnection: ChannelDuplexHandler {
     private func serve() {
         guard slot != nil else { return close() }
         timer?.start = MonotonicClock.now
-        if isEtcd { etcdRequestTime = loop.eventLoop.now }
+        if dialect.needsCleanup { requestTime = loop.eventLoop.now }
         do throws(HTTPFailure) {
             if request?.isForLeader == true, hasGivenUp { throw .givenUp }
             let body = body ?? Self.noBody

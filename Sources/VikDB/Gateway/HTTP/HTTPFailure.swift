@@ -10,6 +10,16 @@ package enum FailureOutcome: String, Sendable {
 
 /// An error response or redirect, before it is rendered.
 package struct HTTPFailure: Error, Equatable, Sendable {
+    /// A case that shares its `code` with others, but that another ``Dialect`` reports differently.
+    enum Cause {
+        /// The request has no token, rather than an invalid one.
+        case tokenMissing
+        /// The token lacks a right, rather than the client's address or origin.
+        case rightMissing
+        /// The stored state is too large, rather than the request.
+        case stateTooLarge
+    }
+
     package var code: FailureCode
     /// One sentence that says what is wrong and what would be accepted.
     package var message: String
@@ -34,6 +44,7 @@ package struct HTTPFailure: Error, Equatable, Sendable {
     var candidates: [LogIndex] = []
     /// Whether this replays the result of an earlier request with the same idempotency key.
     var isReplay = false
+    var cause: Cause?
     /// Set if etcd's routes must report it with this code and these exact words.
     var etcdError: EtcdError?
 

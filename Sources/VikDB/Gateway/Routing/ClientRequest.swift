@@ -24,6 +24,7 @@ final class ClientRequest {
 
     let endpoint: Endpoint
     let method: RequestMethod
+    private let dialect: Dialect
     private var handler: any RequestHandler
     private let context: RequestContext
     private var pending: Pending?
@@ -39,10 +40,9 @@ final class ClientRequest {
     /// Whether the node was asked for a write, a change of the cluster or a backup.
     private var hasActed = false
 
-    /// - Parameter isEtcd: whether the target belongs to ``EtcdRoutes``.
     /// - Throws: an error response if the path is unknown or does not support the method.
     init(
-        _ method: RequestMethod, _ target: String, isEtcd: Bool, _ fields: RequestFields,
+        _ method: RequestMethod, _ target: String, in dialect: Dialect, _ fields: RequestFields,
         from address: @autoclosure () -> SocketAddress?, _ host: any RequestHost
     ) throws(HTTPFailure) {
         let (target, authority) = try RequestTarget.originForm(target)
@@ -50,17 +50,12 @@ final class ClientRequest {
         if method == .other, fields.source.isPreflight, fields.source.origin != nil {
             endpoint = EndpointTable.preflight
             handler = try endpoint.parse(Span(), Span(), host.options.limits)
-        } else if isEtcd {
-            host.service.gatewayMetrics.observeEtcdRequest()
-            endpoint = try EtcdRoutes.find(method, target)
-            handler = try endpoint.parse(Span(), Span(), host.options.limits)
-        } else if fields.acceptsHTML, EndpointTable.isRoot(method, target) {
-            (endpoint, handler) = try EndpointTable.find(method, Document.pagePath, hasBody: false, host.options.limits)
         } else {
-            (endpoint, handler) = try EndpointTable.find(method, target, hasBody: fields.hasBody, host.options.limits)
+            (endpoint, handler) = try dialect.route(method, target, fields, host)
         }
         self.endpoint = endpoint
         self.method = method
+        self.dialect = dialect
         isStream = fields.isChunked
         authenticator = host.authenticator
         let hasToken = fields.authorization != nil && host.authenticator.isInUse
@@ -69,7 +64,8 @@ final class ClientRequest {
         let isNeverRedirected = hasToken || hasRawBody || endpoint.traits.contains(.isNeverRedirected)
         let forwardsByDefault = hasToken || host.options.forwardsWrites
         context = RequestContext(
-            LeaderRedirect.Request(target: target, host: authority ?? fields.host), fields, isEtcd: isEtcd,
+            LeaderRedirect.Request(target: target, host: authority ?? fields.host), fields,
+            acceptsSessions: dialect.acceptsSessions,
             mayBeForwarded: try Self.mayBeForwarded(endpoint, target, byDefault: forwardsByDefault),
             isNeverRedirected: isNeverRedirected, host: host)
         if fields.authorization != nil || authenticator.isInUse || endpoint.rejectionOfOthers != nil {
@@ -280,7 +276,7 @@ final class ClientRequest {
     func checkClient(before step: RequestStep, hasLeft: @autoclosure () -> Bool) throws(HTTPFailure) {
         switch step {
         case .write where isForLeader && !handler.finishesWithoutClient && hasLeft(): throw .givenUp
-        case .respond where context.isEtcd:
+        case .respond where dialect.needsCleanup:
             let undo = handler.takeUndo()
             guard !undo.isEmpty, hasLeft() else { return }
             for transaction in undo { submitUnattended(transaction) }

@@ -43,14 +43,12 @@ final class Endpoint: Sendable {
         static let isNeverRedirected = Traits(rawValue: 1 << 6)
         /// A write that has parameters besides `forward`, and reads them itself.
         static let hasParameters = Traits(rawValue: 1 << 5)
-        /// The body is JSON whatever `Content-Type` says, as etcd's clients expect.
+        /// The body is JSON whatever `Content-Type` says.
         static let ignoresContentType = Traits(rawValue: 1 << 7)
         /// The request's token is looked up in every mode.
         static let concernsTokens = Traits(rawValue: 1 << 8)
-        /// etcd's clients retry a renewal only if the node is unavailable, so it never gets "resource exhausted".
-        static let isEtcdKeepAlive = Traits(rawValue: 1 << 9)
         /// An admin's request that a token with the right `backup` may send too.
-        static let isForBackups = Traits(rawValue: 1 << 10)
+        static let isForBackups = Traits(rawValue: 1 << 9)
     }
 
     /// How `If-Match` and `If-None-Match` are handled.

@@ -261,18 +261,6 @@ enum EndpointTable {
     }
 }
 
-/// A method and path that the gateway serves, as written in docs/http-api.md.
-package struct ServedRoute: Hashable, Sendable {
-    package let method: RequestMethod
-    package let path: String
-
-    package static var all: [ServedRoute] {
-        (EndpointTable.all + EtcdRoutes.all).flatMap { endpoint in
-            endpoint.methods.map { ServedRoute(method: $0, path: endpoint.path) }
-        }
-    }
-}
-
 /// The endpoints that share a path.
 private final class Resource: Sendable {
     let path: String

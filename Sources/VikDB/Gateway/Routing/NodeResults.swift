@@ -17,8 +17,7 @@ struct Written {
     func transaction() throws(HTTPFailure) -> (decision: Decision, reads: [TransactionReadResult]) {
         guard case .decided(let decision, let reads) = result else { throw .unexpectedResult }
         if var rejection = HTTPFailure.rejection(decision) {
-            // The state is too large, not the request.
-            if rejection.code == .tooLarge { rejection.etcdError = EtcdError(.resourceExhausted, rejection.message) }
+            if rejection.code == .tooLarge { rejection.cause = .stateTooLarge }
             throw rejection
         }
         return (decision, reads)

@@ -21,9 +21,10 @@ protocol RequestHandler {
     /// - Throws: an error response if the body is invalid for the endpoint.
     mutating func serve(_ body: ByteBuffer, _ context: RequestContext) throws(HTTPFailure) -> RequestStep
 
-    /// For etcd's routes: returns, once, a transaction that removes what the request has stored for its own duration.
+    /// Returns, once, a transaction that removes what the request has stored for its own duration. Like ``takeUndo()``,
+    /// it is called only if the route's dialect ``Dialect/needsCleanup``.
     func takeCleanup() -> Transaction?
-    /// For etcd's routes: returns, once, the transactions that take back a success whose client will not learn of it.
+    /// Returns, once, the transactions that take back a success whose client will not learn of it.
     func takeUndo() -> [Transaction]
 }
 
@@ -111,8 +112,8 @@ final class RequestContext {
     let acceptsEvents: Bool
     let lastEventID: String?
     let authorization: String?
-    /// Whether the request is for one of etcd's routes.
-    let isEtcd: Bool
+    /// See ``Dialect/acceptsSessions``.
+    let acceptsSessions: Bool
     /// The node may forward the request to the leader instead of redirecting the client.
     let mayBeForwarded: Bool
     /// Set if the body is a raw value, which the client may be unable to resend, if the request has credentials, which
@@ -120,9 +121,8 @@ final class RequestContext {
     private let isNeverRedirected: Bool
 
     init(
-        _ origin: LeaderRedirect.Request, _ fields: RequestFields, isEtcd: Bool, mayBeForwarded: Bool,
-        isNeverRedirected: Bool,
-        host: any RequestHost
+        _ origin: LeaderRedirect.Request, _ fields: RequestFields, acceptsSessions: Bool, mayBeForwarded: Bool,
+        isNeverRedirected: Bool, host: any RequestHost
     ) {
         self.host = host
         self.isNeverRedirected = isNeverRedirected
@@ -133,7 +133,7 @@ final class RequestContext {
         acceptsEvents = fields.acceptsEvents
         lastEventID = fields.lastEventID
         authorization = fields.authorization
-        self.isEtcd = isEtcd
+        self.acceptsSessions = acceptsSessions
         self.mayBeForwarded = mayBeForwarded
     }
 
@@ -142,7 +142,7 @@ final class RequestContext {
     /// Who sent the request, by this node's newest tokens.
     var identity: Identity {
         host.authenticator.refresh()
-        return host.authenticator.identity(of: authorization, isEtcd: isEtcd)
+        return host.authenticator.identity(of: authorization, acceptsSessions: acceptsSessions)
     }
 
     /// The node's status, for a request that needs a feature of `level`.
@@ -177,6 +177,14 @@ final class RequestContext {
             proposal.mayBeResent = proposal.kind != .lease || host.service.status.level >= .cleanup
         }
         proposal.mayBeForwarded = mayBeForwarded
+        return proposal
+    }
+
+    /// Like ``prepare(_:partOf:)``, for a write that is never redirected and takes no idempotency key.
+    func forwarding(_ proposal: Proposal) -> Proposal {
+        var proposal = proposal
+        proposal.mayBeForwarded = true
+        proposal.mayBeResent = proposal.renewsLeases
         return proposal
     }
 

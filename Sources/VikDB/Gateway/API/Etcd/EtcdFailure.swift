@@ -37,6 +37,9 @@ extension HTTPFailure {
     var translated: (code: EtcdCode, message: String) {
         if let etcdError { return (etcdError.code, etcdError.message) }
         return switch code {
+        case .unauthorized where cause == .tokenMissing: (.invalidArgument, "etcdserver: user name is empty")
+        case .forbidden where cause == .rightMissing: (.permissionDenied, "etcdserver: permission denied")
+        case .tooLarge where cause == .stateTooLarge: (.resourceExhausted, message)
         case .gone where history != nil: Self.etcdCompacted.translated
         case .badRequest, .unsupportedMediaType, .expectationFailed, .headTooLarge, .bodyTooSlow, .keyNotFound:
             (.invalidArgument, message)

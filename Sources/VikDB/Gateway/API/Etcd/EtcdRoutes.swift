@@ -5,6 +5,8 @@ import VikWire
 /// docs/etcd.md lists where they differ from etcd.
 enum EtcdRoutes {
     private static let prefixes = ["/v3/", "/v3beta/", "/v3alpha/"]
+    private static let keepAlive = "lease/keepalive"
+    /// etcd's clients cannot follow redirects, and send JSON with any `Content-Type`.
     private static let write: Endpoint.Traits = [.isNeverRedirected, .ignoresContentType]
 
     /// The key is the path after the prefix. Endpoints are named under `/v3` in logs.
@@ -45,7 +47,7 @@ enum EtcdRoutes {
         }
         add("lease/grant", .token, .write, write) { EtcdLeaseHandler(.grant) }
         add("lease/revoke", .token, .write, write) { EtcdLeaseHandler(.revoke) }
-        add("lease/keepalive", .token, .write, write.union(.isEtcdKeepAlive)) { EtcdLeaseHandler(.keepAlive) }
+        add(keepAlive, .token, .write, write) { EtcdLeaseHandler(.keepAlive) }
         add("lease/timetolive", .token) { EtcdLeaseHandler(.timeToLive) }
         add("lease/leases", .token) { EtcdLeaseHandler(.list) }
         add(
@@ -100,6 +102,14 @@ enum EtcdRoutes {
         return endpoint
     }
 
+    /// - Parameter endpoint: the route that has failed, if it is known.
+    static func response(to failure: HTTPFailure, of endpoint: Endpoint?) -> Response {
+        var failure = failure
+        // Clients retry a renewal only if the node is unavailable, so it never gets "resource exhausted".
+        if endpoint?.path == "/v3/" + keepAlive { failure.markAsUnavailable() }
+        return .etcdFailed(failure)
+    }
+
     private static func path(of target: String) -> Substring {
         Substring(target.utf8.prefix { $0 != UInt8(ascii: "?") })
     }
@@ -112,13 +122,5 @@ extension RequestContext {
     @discardableResult
     func requireEtcdSupport() throws(HTTPFailure) -> NodeStatus {
         try require(.counters)
-    }
-
-    /// etcd's clients cannot follow redirects, and have no idempotency keys.
-    func forwarding(_ proposal: Proposal) -> Proposal {
-        var proposal = proposal
-        proposal.mayBeForwarded = true
-        proposal.mayBeResent = proposal.renewsLeases
-        return proposal
     }
 }

@@ -56,7 +56,7 @@ struct Response {
         /// A backup of the state at this index, or log entries that were read at it.
         case backup(LogIndex)
         /// A stream of change lines, which proxies must not buffer.
-        indirect case changes(WatchFormat)
+        case changes(WatchFormat)
     }
 
     /// How the client knows where the body ends.
@@ -153,7 +153,7 @@ struct Response {
             switch format {
             case .events: head.write("Content-Type: text/event-stream\r\n")
             case .objects: head.write("Content-Type: application/x-ndjson\r\n")
-            case .elements, .etcd: head.write("Content-Type: application/json\r\n")
+            case .elements: head.write("Content-Type: application/json\r\n")
             }
             head.write("X-Accel-Buffering: no\r\n")
         case .backup(let index):

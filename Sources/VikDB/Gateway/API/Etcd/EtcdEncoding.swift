@@ -2,27 +2,25 @@ import VikWire
 
 /// The `header` of every response.
 struct EtcdHeader {
-    private var cluster: UInt64 = 0
-    private var member: UInt64 = 0
-    private var term: Term = 0
-    var revision: LogIndex = 0
+    private let node: ServingNode
+    var revision: LogIndex
 
-    init() {}
+    init(_ node: ServingNode) {
+        self.node = node
+        revision = node.applied
+    }
 
     init(_ status: NodeStatus, revision: LogIndex) {
-        cluster = status.clusterFingerprint
-        member = status.memberID.rawValue
-        term = status.term
-        self.revision = revision
+        self.init(ServingNode(status, applied: revision))
     }
 
     /// Writes the `header` field of a message.
     func write(to json: inout JSONWriter) {
         json.object("header") { json in
-            json.field("cluster_id", quoted: cluster)
-            json.protoField("member_id", member)
+            json.field("cluster_id", quoted: node.cluster)
+            json.protoField("member_id", node.member)
             json.protoField("revision", revision)
-            json.protoField("raft_term", term)
+            json.protoField("raft_term", node.term)
         }
     }
 }

@@ -26,9 +26,10 @@ struct EtcdWatchHandler: RequestHandler {
         options.cancel(compactedBefore: context.host.service.cutoffs.compacted)
         var request = WatchRequest()
         request.filter = WatchFilter(options.watches.map(\.range))
-        request.format = .etcd(options)
+        request.dialect = EtcdWatchStream(options)
         var head = Response(.ok, bodyCapacity: 0)
-        head.content = .changes(request.format)
+        // etcd labels its stream as plain JSON.
+        head.content = .changes(.elements)
         return .watch(request, head: head) { _, _ throws(HTTPFailure) in throw .unexpectedResult }
     }
 

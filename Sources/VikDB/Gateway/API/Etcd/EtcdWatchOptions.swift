@@ -1,7 +1,7 @@
 import VikWire
 
 /// The messages of a request to `/v3/watch`. All its watches share one stream and one position in the log.
-package struct EtcdWatchOptions: Equatable, Sendable {
+struct EtcdWatchOptions: Equatable, Sendable {
     /// etcd's `WatchCreateRequest`.
     struct Watch: Equatable {
         var range = KeyRange(start: [], end: [])

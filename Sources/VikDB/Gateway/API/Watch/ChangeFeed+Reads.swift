@@ -40,7 +40,7 @@ extension ChangeFeed {
         }
         while let (subscription, start) = previousValues.beginRead({ $0.isOver ? nil : $0.watcher.position }) {
             let request = subscription.watcher.request
-            let previous = request.etcd?.watches.filter(\.wantsPrevious).map(\.range) ?? []
+            let previous = request.dialect?.rangesWithPrevious ?? []
             let query = Query.changesWithPrevious(
                 after: start, request.filter.ranges, previous: previous, maxBytes: memory.windowBytes)
             read(query, .stale, .previous(subscription, after: start))
@@ -52,7 +52,7 @@ extension ChangeFeed {
         var rejection = Rejection.overloaded
         if case .notServed(let reason) = reply.outcome { rejection = reason }
         if case .served(_, let index) = reply.outcome { tail.observe(applied: index) }
-        etcdHeader = EtcdHeader(service.status, revision: tail.applied)
+        node = ServingNode(service.status, applied: tail.applied)
         switch (read, reply.outcome) {
         case (.start(let subscription), .served(.changes(let batch), _)):
             enqueue(.start(subscription, at: batch?.through))

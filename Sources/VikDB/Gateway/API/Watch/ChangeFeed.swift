@@ -67,8 +67,8 @@ final class ChangeFeed {
     var listings = ListingReader<Subscription>()
     /// The watchers that wait for the previous versions of their changes.
     var previousValues = ListingReader<Subscription>()
-    /// The node's identity, term and applied index as of its last reply.
-    var etcdHeader = EtcdHeader()
+    /// As of its last reply.
+    var node = ServingNode()
     var confirmation: FeedConfirmation = FeedConfirmation()
 
     init(eventLoop: any EventLoop, service: any KeyValueService, _ options: GatewayOptions) {
@@ -211,7 +211,7 @@ final class ChangeFeed {
     private func end(_ subscription: Subscription, _ reason: WatchEnd, _ failure: HTTPFailure? = nil) {
         guard !subscription.isOver else { return }
         wake(subscription)
-        subscription.watcher.etcdHeader = etcdHeader
+        subscription.watcher.node = node
         // The pauses are scattered, so that the clients do not all arrive at another node at once.
         let choices = Self.maxReconnectPause - Self.minReconnectPause + 1
         let scatter = (subscription.slot + now.ticks) &* Self.reconnectStride
@@ -245,7 +245,7 @@ final class ChangeFeed {
         case .start(let subscription, let position):
             guard mayServe(subscription) else { return }
             subscription.hasStarted = true
-            subscription.watcher.etcdHeader = etcdHeader
+            subscription.watcher.node = node
             perform(
                 subscription.watcher.start(at: position, inCluster: service.status.clusterFingerprint),
                 for: subscription)
@@ -256,7 +256,7 @@ final class ChangeFeed {
         case .progress(let subscription):
             guard subscription.isIdle || subscription.watcher.isPoll, mayServe(subscription) else { return }
             wake(subscription)
-            subscription.watcher.etcdHeader = etcdHeader
+            subscription.watcher.node = node
             perform(subscription.watcher.reportProgress(), for: subscription)
         case .end(let subscription, let reason, let failure): end(subscription, reason, failure)
         case .checkAccess(let subscription):
@@ -288,7 +288,7 @@ final class ChangeFeed {
         if subscription.watcher.needsPrevious(for: window, comparisons: &comparisons) {
             return previousValues.add(subscription)
         }
-        subscription.watcher.etcdHeader = etcdHeader
+        subscription.watcher.node = node
         var action = subscription.watcher.render(window, partBytes: memory.partBytes, comparisons: &comparisons)
         // The watcher may have to pass a long stretch of the log without a match.
         if action == .none, isQuiet(subscription), window.through <= confirmation.index {

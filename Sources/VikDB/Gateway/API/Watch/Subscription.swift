@@ -34,7 +34,7 @@ final class Subscription {
 
     var isIdle: Bool { if case .changes = wait { true } else { false } }
     /// Identifies its own windows in the cache, if it can have any.
-    var cacheOwner: UInt64? { watcher.request.etcd?.wantsPrevious == true ? indexID : nil }
+    var cacheOwner: UInt64? { watcher.request.wantsPrevious ? indexID : nil }
     var isOver: Bool { if case .over = wait { true } else { false } }
 
     /// The query for the next page of its initial state, if it needs one.

@@ -64,7 +64,7 @@ struct WatchEncoder: ChangeEncoder {
     private mutating func finish() {
         json.endObject()
         switch format {
-        case .objects, .etcd: json.endLine()
+        case .objects: json.endLine()
         case .events:
             // An empty line ends the event.
             json.endLine()

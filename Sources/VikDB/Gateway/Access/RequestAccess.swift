@@ -188,7 +188,16 @@ final class RequestAccess {
     }
 
     /// Adds what the leader and the state machine need to know about the token.
-    func seal(_ proposal: consuming Proposal) throws(HTTPFailure) -> Proposal {
+    func seal(_ step: RequestStep) throws(HTTPFailure) -> RequestStep {
+        switch step {
+        case .write(let proposal, let then): .write(try sealed(proposal), then: then)
+        case .administer(let request, let forwards, _, let then):
+            .administer(request, forwards: forwards, stamp: stamp, then: then)
+        default: step
+        }
+    }
+
+    private func sealed(_ proposal: consuming Proposal) throws(HTTPFailure) -> Proposal {
         proposal.stamp = stamp
         guard proposal.kind != .command, let principal, proposal.dependsOnPrincipal else { return proposal }
         guard proposal.payload.readableBytes + Principal.encodedBytes <= WireLimits.maxEntryPayloadBytes else {

@@ -228,9 +228,12 @@ final class PeerConnection: ChannelInboundHandler {
         owner?.connectionBegan(self)
         if credentials == nil {
             owner?.connectionMayGreet(self)
-        } else if side == .dialler, let plainPeers {
+        } else if side == .acceptor {
+            // The dialler speaks first, and its first byte shows whether it encrypts.
+            return
+        } else if let plainPeers {
             doWithoutEncryption(plainPeers)
-        } else if side == .dialler {
+        } else {
             trust = .waiting
             encrypt()
         }

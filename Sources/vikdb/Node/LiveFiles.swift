@@ -7,8 +7,8 @@ struct LiveFiles: Sendable {
     /// The paths of the node's certificate and of the CA file.
     private let certificate: String?
     private let authorities: String?
-    /// Details to log after a file is reloaded, by path.
-    var notes: [String: @Sendable () -> String] = [:]
+    /// The fingerprints of a file's contents, by path. They are logged after it is reloaded.
+    var fingerprints: [String: @Sendable () -> String] = [:]
     /// What to log if they cannot be used.
     var failureText = "changed files cannot be used, so their former contents stay in use"
     /// The file versions at the last read attempt, the last successful load, and the last poll.
@@ -19,7 +19,7 @@ struct LiveFiles: Sendable {
     private var rejection: String?
     private let read: @Sendable () throws(StartError) -> Void
     /// The validity periods of the certificates in use.
-    let ends: @Sendable () -> [CertificateValidity]
+    let validities: @Sendable () -> [CertificateValidity]
 
     /// Reads the files for the first time.
     ///
@@ -27,9 +27,9 @@ struct LiveFiles: Sendable {
     /// - Throws: any error from `read`.
     static func reading<Value: Sendable>(
         _ paths: [String], certificate: String?, authorities: String?,
-        ends: @escaping @Sendable (Value) -> [CertificateValidity], fallback: Value? = nil,
+        validities: @escaping @Sendable (Value) -> [CertificateValidity], fallback: Value? = nil,
         _ read: @escaping @Sendable () throws(StartError) -> Value
-    ) throws(StartError) -> (Rotating<Value>, LiveFiles) {
+    ) throws(StartError) -> (value: Rotating<Value>, files: LiveFiles) {
         let versions = paths.map(FileVersion.init)
         let value = Rotating(try read())
         let files = LiveFiles(
@@ -42,7 +42,7 @@ struct LiveFiles: Sendable {
                     if let fallback { value.replace(with: fallback) }
                     throw error
                 }
-                let found = ends(new)
+                let found = validities(new)
                 if let problem = Self.problem(with: found.filter { !$0.isAuthority }) {
                     throw .flags("\(certificate ?? ""): the certificate \(problem)")
                 }
@@ -50,13 +50,14 @@ struct LiveFiles: Sendable {
                     throw .flags("\(authorities ?? ""): the CA certificate \(problem)")
                 }
                 value.replace(with: new)
-            }, ends: { ends(value.current) })
+            }, validities: { validities(value.current) })
         return (value, files)
     }
 
     private init(
         paths: [String], certificate: String?, authorities: String?, _ versions: [FileVersion?],
-        read: @escaping @Sendable () throws(StartError) -> Void, ends: @escaping @Sendable () -> [CertificateValidity]
+        read: @escaping @Sendable () throws(StartError) -> Void,
+        validities: @escaping @Sendable () -> [CertificateValidity]
     ) {
         self.paths = paths
         self.certificate = certificate
@@ -65,14 +66,14 @@ struct LiveFiles: Sendable {
         taken = versions
         seen = versions
         self.read = read
-        self.ends = ends
+        self.validities = validities
     }
 
     /// Describes the problem if none of the certificates is currently valid.
-    private static func problem(with ends: [CertificateValidity]) -> String? {
+    private static func problem(with validities: [CertificateValidity]) -> String? {
         let now = time(nil)
-        guard let last = ends.max(by: { $0.validity.upperBound < $1.validity.upperBound }),
-            !ends.contains(where: { $0.validity.contains(now) })
+        guard let last = validities.max(by: { $0.validity.upperBound < $1.validity.upperBound }),
+            !validities.contains(where: { $0.validity.contains(now) })
         else { return nil }
         if last.validity.upperBound < now { return "has expired" }
         return
@@ -80,8 +81,8 @@ struct LiveFiles: Sendable {
     }
 
     /// The file that holds a certificate.
-    func path(of end: CertificateValidity) -> String {
-        (end.source == .own ? certificate : authorities) ?? ""
+    func path(of validity: CertificateValidity) -> String {
+        (validity.source == .own ? certificate : authorities) ?? ""
     }
 
     /// Reads the files if they have changed, if they could not be used before, or on request.

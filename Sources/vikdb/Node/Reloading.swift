@@ -49,7 +49,7 @@ struct Reloading: Sendable {
             let changed = try files.update(isAsked: isAsked)
             for path in changed {
                 var metadata: Logger.Metadata = ["file": "\(path)"]
-                if let note = files.notes[path] { metadata["fingerprint"] = "\(note())" }
+                if let fingerprint = files.fingerprints[path] { metadata["fingerprint"] = "\(fingerprint())" }
                 logger.notice("reloaded a file", metadata: metadata)
                 whenReloaded(path)
             }
@@ -61,7 +61,7 @@ struct Reloading: Sendable {
     }
 
     private static func warn(of files: LiveFiles, _ warnings: inout ExpiryWarnings, _ logger: Logger) {
-        for (end, cause, daysLeft) in warnings.due(files.ends(), at: time(nil)) {
+        for (end, cause, daysLeft) in warnings.due(files.validities(), at: time(nil)) {
             let subject = end.isAuthority ? "an authority" : "a certificate"
             var metadata: Logger.Metadata = ["file": "\(files.path(of: end))"]
             if end.isAuthority { metadata["authority"] = "\(end.subject)" }

@@ -27,17 +27,17 @@ extension Flags {
         let files = CredentialFiles.Certificate(
             certificate: ("-tls-cert-file", tlsCertFile), key: ("-tls-key-file", tlsKeyFile),
             authority: security.tlsClientCAFile.map { ("-tls-client-ca-file", $0) })
-        let (current, live) = try LiveFiles.reading(
+        let loaded = try LiveFiles.reading(
             files.paths, certificate: tlsCertFile, authorities: security.tlsClientCAFile,
-            ends: { (api: APICredentials) in api.ends }
+            validities: { (api: APICredentials) in api.ends }
         ) {
             () throws(StartError) in
             try files.read { certificate, key, authority throws(CredentialsError) in
                 try APICredentials(certificate: certificate, key: key, clientAuthority: authority)
             }
         }
-        credentials.api = current
-        credentials.files.append(live)
+        credentials.api = loaded.value
+        credentials.files.append(loaded.files)
     }
 
     private func addRootToken(to credentials: inout LiveCredentials) throws(StartError) {
@@ -47,15 +47,14 @@ extension Flags {
                 "-root-token-file \(path) does not exist, so there is no root token until it does")
         }
         // If a reload fails, other credentials stay in use. The root token grants access, so it falls back to none.
-        let (token, read) = try LiveFiles.reading(
-            [path], certificate: nil, authorities: nil, ends: { (_: Token?) in [] }, fallback: .some(nil)
+        var loaded = try LiveFiles.reading(
+            [path], certificate: nil, authorities: nil, validities: { (_: Token?) in [] }, fallback: .some(nil)
         ) {
             () throws(StartError) in FileVersion(path) == nil ? nil : try CredentialFiles.rootToken(path)
         }
-        var live = read
-        live.failureText = "the root token is withdrawn, because its file cannot be used"
-        credentials.rootToken = token
-        credentials.files.append(live)
+        loaded.files.failureText = "the root token is withdrawn, because its file cannot be used"
+        credentials.rootToken = loaded.value
+        credentials.files.append(loaded.files)
     }
 
     private func addPeerCredentials(to credentials: inout LiveCredentials) throws(StartError) {
@@ -64,18 +63,18 @@ extension Flags {
         let paths: [String?] = [
             main.clusterSecretFile, security.peerCertFile, security.peerKeyFile, security.peerCAFile,
         ]
-        let (peers, read) = try LiveFiles.reading(
+        var loaded = try LiveFiles.reading(
             paths.compactMap(\.self), certificate: security.peerCertFile, authorities: security.peerCAFile,
-            ends: { (peers: PeerCredentials) in peers.ends }
+            validities: { (peers: PeerCredentials) in peers.ends }
         ) {
             [main, security] () throws(StartError) in try Self.peerCredentials(main, security)
         }
-        var live = read
+        let peers = loaded.value
         if let secretFile = main.clusterSecretFile {
-            live.notes[secretFile] = { peers.current.secrets.map(\.fingerprint).joined(separator: ", ") }
+            loaded.files.fingerprints[secretFile] = { peers.current.secrets.map(\.fingerprint).joined(separator: ", ") }
         }
         credentials.peers = peers
-        credentials.files.append(live)
+        credentials.files.append(loaded.files)
     }
 
     private static func peerCredentials(_ main: MainFlags, _ security: SecurityFlags) throws(StartError)

@@ -122,7 +122,7 @@ extension Engine {
     package func requestSpace(onlyIfKeysChanged: Bool = true) -> Bool {
         published.withLock { published in
             guard !published.maintenance.isSweeping, published.requestedSweep == nil else { return false }
-            if onlyIfKeysChanged, published.sweptChanges == keyChanges { return false }
+            if onlyIfKeysChanged, published.sweptChanges == stateMachine.keyChanges { return false }
             published.requestedSweep = .space
             return true
         }
@@ -208,7 +208,7 @@ extension Engine {
             let isLevel0Full = published.state.version.metadata.levels[0].count + 1 >= options.level0StallTables
             let mayStall = cause == .space && isLevel0Full
             let flushes = canFlush && published.state.sealed.isEmpty && !mayStall
-            published.sweptChanges = flushes ? keyChanges : nil
+            published.sweptChanges = flushes ? stateMachine.keyChanges : nil
             published.operatorSweptIndex = flushes && cause == .request ? appliedIndex : nil
             return flushes
         }

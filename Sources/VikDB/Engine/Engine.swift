@@ -12,6 +12,8 @@ import VikWire
 ///
 /// The tables record the last entry they fully contain (``flushed``), and a restart replays the log from there, so the
 /// data and the applied index cannot diverge (invariant 18).
+///
+/// `StateMachine+EngineInterface.swift` has all that the engine knows about what entries do and what records mean.
 package final class Engine: Sendable {
     /// The state that changes as entries are applied.
     struct Writer {
@@ -26,21 +28,7 @@ package final class Engine: Sendable {
         var appliedBytes: UInt64 = 0
         /// Runs of deleted keys that range deletes can skip.
         var gaps: KeyGaps
-        /// The level of the newest configuration applied; nil until a transaction needs it.
-        var level: Level?
-        /// As of the last entry applied; nil until first needed.
-        var clock: ClusterClock?
-        /// The earliest deadline added by the entry being applied.
-        var firstNewDeadline = ClusterTime.never
-        /// The number of keys that have expired since the engine was opened.
-        var endedKeys: UInt64 = 0
-        /// Likewise, the number of keys that clients have put or deleted, and of stale records removed.
-        var clientWrites: UInt64 = 0
-        var staleRecords: UInt64 = 0
-        /// As of the last entry applied.
-        var memory = IdempotencyMemory()
-        /// Whether `memory` or `clock` has changed since it was last published.
-        var hasNews = false
+        var stateMachine = StateMachine.ApplyState()
         /// Why an entry could not be applied. Nothing may be applied after it.
         var failure: StorageError?
     }
@@ -50,19 +38,15 @@ package final class Engine: Sendable {
         var state: ReadState
         /// As of the last entry applied, or the next one. An entry only discovers gaps that existed before it.
         var gaps = KeyGaps()
-        /// The cluster's idempotency keys and clock, for metrics.
-        var memory = IdempotencyMemory()
-        var time = ClusterTime.start
         /// As of the end of the last background job.
         var maintenance: TableMaintenance.Status
         /// A sweep that was requested and has not begun.
         var requestedSweep: MergeCause?
-        /// ``Engine/keyChanges`` when the last sweep began; nil if that did not cover everything applied by then.
+        /// ``StateMachine/keyChanges`` when the last sweep began; nil if that did not cover everything applied by then.
         var sweptChanges: UInt64?
         /// Likewise the applied index, if an operator requested that sweep.
         var operatorSweptIndex: LogIndex?
         var history = HistoryState()
-        var archive: ArchiveRecord?
     }
 
     let options: EngineOptions
@@ -70,19 +54,13 @@ package final class Engine: Sendable {
     let writer: Mutex<Writer>
     let maintenance: Mutex<TableMaintenance>
     let published: Mutex<Published>
-    package let tokens = TokenRegistry()
-    package let cutoffs = HistoryCutoffRegistry()
+    let stateMachine = StateMachine()
     let applied: Atomic<LogIndex>
     private let appliedBytes = Atomic<UInt64>(0)
-    private let endedKeys = Atomic<UInt64>(0)
-    private let staleRecords = Atomic<UInt64>(0)
-    private let clientWrites = Atomic<UInt64>(0)
     /// Merges drop the effects of transactions up to this log index.
     let effectsFloor = Atomic<LogIndex>(0)
     /// See ``trimEffects(_:)``.
     let trimsEffects = Atomic<Bool>(false)
-    /// Signed, because `Atomic.min` treats a large unsigned number as negative (Swift 6.3).
-    let firstNewDeadline = Atomic<Int64>(.max)
     /// How many tombstones in the active memtable make its flush worthwhile, however small it is.
     let tombstoneLimit: Atomic<Int>
 
@@ -97,30 +75,9 @@ package final class Engine: Sendable {
         options.check()
         let engine = Engine(
             try TableMaintenance(directory: directory, fileSystem: fileSystem, options: options), options)
-        engine.tokens.replace(with: try engine.view().tokenTable())
-        try engine.loadHistoryState(from: engine.view())
-        try engine.loadArchiveRecord(from: engine.view())
-        engine.writer.withLock { engine.readRecords(&$0) }
+        try engine.loadRecords(from: engine.view())
+        engine.writer.withLock { engine.loadRecordsForMetrics(&$0) }
         return engine
-    }
-
-    /// Loads the cluster records that metrics report. Errors are ignored: a damaged table is reported by the next read
-    /// that depends on it.
-    func readRecords(_ writer: inout Writer) {
-        let view = view()
-        writer.clock = try? view.clock()
-        writer.memory = (try? view.idempotencyMemory()) ?? IdempotencyMemory()
-        writer.hasNews = true
-        publishRecords(&writer)
-    }
-
-    private func publishRecords(_ writer: inout Writer) {
-        guard writer.hasNews else { return }
-        writer.hasNews = false
-        published.withLock {
-            $0.memory = writer.memory
-            $0.time = writer.clock?.time ?? .start
-        }
     }
 
     private init(_ maintenance: sending TableMaintenance, _ options: EngineOptions) {
@@ -191,21 +148,14 @@ package final class Engine: Sendable {
             // Publish the gaps first, so that no view sees a new key inside a gap.
             if let gaps = writer.gaps.takeChanged() { published.withLock { $0.gaps = gaps } }
             applied.store(entry.index, ordering: .releasing)
-            // Announce the deadline after the index, so that any thread that sees it also finds it in the list.
-            if writer.firstNewDeadline < .never {
-                firstNewDeadline.min(Int64(writer.firstNewDeadline.rawValue), ordering: .releasing)
-                writer.firstNewDeadline = .never
-            }
+            stateMachine.finishEntry(&writer.stateMachine)
             writer.unsealedLogBytes += entry.bytes.readableBytes
             if writer.unsealedLogBytes >= options.maxUnflushedLogBytes {
                 seal(&writer, capacity: options.memtableMaxBytes)
             }
         }
         appliedBytes.store(writer.appliedBytes, ordering: .relaxed)
-        endedKeys.store(writer.endedKeys, ordering: .relaxed)
-        staleRecords.store(writer.staleRecords, ordering: .relaxed)
-        clientWrites.store(writer.clientWrites, ordering: .releasing)
-        publishRecords(&writer)
+        stateMachine.finishBatch(&writer.stateMachine)
         return results
     }
 
@@ -213,20 +163,6 @@ package final class Engine: Sendable {
     package func requestFlush() {
         writer.withLock { writer in
             guard writer.applied.index > writer.sealedIndex, writer.failure == nil else { return }
-            seal(&writer, capacity: options.memtableMaxBytes)
-        }
-    }
-
-    /// The last entry that changed the tokens or forgot history. Safe on any thread.
-    var lastAccessChange: LogIndex { max(tokens.version, published.withLock { $0.history.forgottenAt }) }
-
-    /// Seals the active memtable if it has the ``lastAccessChange``, unless another is waiting to be flushed. A
-    /// restarted node goes by its tables until it has replayed its log.
-    func requestFlushOfAccessChanges() {
-        writer.withLock { writer in
-            guard lastAccessChange > writer.sealedIndex, writer.failure == nil,
-                published.withLock({ $0.state.sealed.isEmpty })
-            else { return }
             seal(&writer, capacity: options.memtableMaxBytes)
         }
     }
@@ -258,14 +194,6 @@ package final class Engine: Sendable {
     /// The last entry whose operations are all visible.
     package var appliedIndex: LogIndex { applied.load(ordering: .acquiring) }
 
-    /// How many keys clients have put or deleted since the engine was opened. Each may have left a stale record.
-    package var clientWriteCount: UInt64 { clientWrites.load(ordering: .acquiring) }
-
-    /// How many keys and expiry records were written or removed since the engine was opened. Renewals do not count.
-    var keyChanges: UInt64 {
-        clientWriteCount + endedKeys.load(ordering: .relaxed) + staleRecords.load(ordering: .relaxed)
-    }
-
     /// The last entry that the tables fully contain. A restart replays the log from there.
     package var flushed: FlushedPosition { published.withLock { $0.state.version.metadata.flushed } }
 
@@ -294,24 +222,18 @@ package final class Engine: Sendable {
         ReadState.memtableBytes(of: [published.withLock { $0.state }] + views.map(\.state)) > options.allMemtablesBytes
     }
 
-    /// The payload and the index of the last configuration entry applied; nil if there was none.
-    ///
-    /// - Throws: ``StorageError`` if a table cannot be read or is damaged.
-    package func storedConfiguration() throws(StorageError) -> StoredValue? {
-        try view().get(.system, ClusterRecord.configuration.key)
-    }
-
     /// The most recent merge; nil if none has finished since the engine was opened.
     package var lastMerge: FinishedMerge? { published.withLock { $0.maintenance.lastMerge } }
 
     package var statistics: EngineStatistics {
-        let (state, maintenance, isSweepRequested, memory, time) = published.withLock {
-            ($0.state, $0.maintenance, $0.requestedSweep != nil, $0.memory, $0.time)
+        let (state, maintenance, isSweepRequested) = published.withLock {
+            ($0.state, $0.maintenance, $0.requestedSweep != nil)
         }
         var counters = maintenance.counters
         counters.appliedBytes = appliedBytes.load(ordering: .relaxed)
-        counters.endedKeys = endedKeys.load(ordering: .relaxed)
-        counters.staleRecords = staleRecords.load(ordering: .relaxed)
+        counters.endedKeys = stateMachine.endedKeyCount
+        counters.staleRecords = stateMachine.staleRecordCount
+        let idempotencyKeys = stateMachine.idempotencyKeys
         return EngineStatistics(
             appliedIndex: appliedIndex, flushed: state.version.metadata.flushed,
             memtableBytes: state.memtableBytes,
@@ -322,8 +244,8 @@ package final class Engine: Sendable {
                     tombstones: level.reduce(0) { $0 + $1.tombstones })
             },
             blockCache: storage.blockCache.usage, openTables: storage.tableCache.usage, counters: counters,
-            isSweeping: maintenance.isSweeping || isSweepRequested, idempotencyKeys: memory.count,
-            idempotencyKeyAge: memory.count == 0 ? .zero : time.duration(since: memory.oldest),
+            isSweeping: maintenance.isSweeping || isSweepRequested, idempotencyKeys: idempotencyKeys.count,
+            idempotencyKeyAge: idempotencyKeys.age,
             historyTables: state.version.history.count, historyBytes: state.version.metadata.historyBytes)
     }
 }

@@ -1,20 +1,6 @@
 import Glibc
 import VikWire
 
-/// The namespace a key belongs to. It is the first byte of every internal key, so no range spans two spaces.
-package enum KeySpace: UInt8, Sendable, CaseIterable {
-    /// The cluster's own metadata: see ``ClusterRecord``.
-    case system = 0
-    /// Keys written by clients.
-    case user = 1
-    /// The effects of each transaction, by entry index. These records are local to the node and are kept while its log
-    /// holds the entry. Snapshots, the state hash and ``VisibleCursor`` all exclude them.
-    case effects = 2
-
-    /// The first space that is local to this node. Only the spaces before it are replicated.
-    package static let firstLocal = KeySpace.effects
-}
-
 /// The operation that a version of a key represents.
 enum VersionKind: UInt8, Sendable {
     case put = 1
@@ -37,7 +23,7 @@ enum VersionKind: UInt8, Sendable {
 package enum InternalKey {
     package static let trailerBytes = 13
     package static let minBytes = 1 + trailerBytes
-    package static var maxBytes: Int { 1 + WireLimits.maxKeyBytes + ClusterRecord.maxOverhead + trailerBytes }
+    package static var maxBytes: Int { 1 + WireLimits.maxKeyBytes + StateMachine.maxKeyOverhead + trailerBytes }
 
     /// Negative, zero or positive, like `memcmp`. Both keys must have at least ``minBytes``.
     @inline(__always)

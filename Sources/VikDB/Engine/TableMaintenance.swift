@@ -266,27 +266,27 @@ struct TableMaintenance {
                 added: tables.map { VersionEdit.AddedTable(level: lowest, table: $0) }))
     }
 
-    /// Keeps all tables and continues after `position` with a new cluster configuration, and without `records`.
+    /// Keeps all tables and continues after `position` with one record of the system space replaced, and
+    /// without the records at `removedKeys`.
     ///
-    /// - Throws: ``StorageError`` if the table with the configuration, or the manifest, cannot be written.
+    /// - Throws: ``StorageError`` if the table with the record, or the manifest, cannot be written.
     mutating func beginAnew(
-        after position: FlushedPosition, configuration: ByteBuffer, removing records: [ClusterRecord]
+        after position: FlushedPosition, setting key: [UInt8], to value: ByteBuffer, removing removedKeys: [[UInt8]]
     ) throws(StorageError) {
         try versions.renewManifestIfNeeded()
-        let key = ClusterRecord.configuration.key
-        let bytes = records.reduce(key.count + configuration.readableBytes) { $0 + $1.key.count }
-        let room = Memtable.roomNeeded(payloadBytes: bytes, operations: 1 + records.count)
+        let bytes = removedKeys.reduce(key.count + value.readableBytes) { $0 + $1.count }
+        let room = Memtable.roomNeeded(payloadBytes: bytes, operations: 1 + removedKeys.count)
         let memtable = Memtable(capacity: Memtable.capacity(forRoom: room))
         key.span.withUnsafeBytes { key in
-            configuration.withUnsafeReadableBytes {
+            value.withUnsafeReadableBytes {
                 memtable.insert(.system, key, $0, index: position.index, ordinal: 0)
             }
         }
-        for record in records {
-            record.key.withUnsafeBytes { memtable.insert(.system, $0, nil, index: position.index, ordinal: 0) }
+        for removed in removedKeys {
+            removed.withUnsafeBytes { memtable.insert(.system, $0, nil, index: position.index, ordinal: 0) }
         }
         guard let table = try FlushJob(memtable: memtable, storage: storage).run() else {
-            preconditionFailure("the memtable has the configuration")
+            preconditionFailure("the memtable has the record")
         }
         try apply(
             VersionEdit(

@@ -220,14 +220,6 @@ extension Expiration? {
     }
 }
 
-extension StorageError {
-    /// A record passed its table's checksum but does not decode. The node stops, because guessing could make replicas
-    /// diverge.
-    static func damagedRecord(_ subject: String) -> StorageError {
-        .incompatible(path: "-sstable-dir", reason: "the record of \(subject) cannot be read; run vikdb check")
-    }
-}
-
 /// The cluster's clock, which only log entries advance.
 package struct ClusterClock: Equatable, Sendable {
     /// Milliseconds during which leaders were able to serve, according to the log.
@@ -265,17 +257,5 @@ package struct ClusterClock: Equatable, Sendable {
         self.time = time
         self.term = term
         self.served = .milliseconds(served)
-    }
-}
-
-extension [UInt8] {
-    /// Encodes the fields of a record in one allocation, which matters because every renewal writes a record.
-    init(bigEndian numbers: UInt64...) {
-        self.init(repeating: 0, count: 8 * numbers.count)
-        withUnsafeMutableBytes { bytes in
-            for (place, number) in numbers.enumerated() {
-                bytes.storeBytes(of: number.bigEndian, toByteOffset: 8 * place, as: UInt64.self)
-            }
-        }
     }
 }

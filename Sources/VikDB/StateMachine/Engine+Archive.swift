@@ -4,7 +4,7 @@ import VikWire
 /// How far the cluster's archive reaches.
 extension Engine {
     /// Nil unless an archiver has reported. Safe on any thread.
-    package var archive: ArchiveRecord? { published.withLock { $0.archive } }
+    package var archive: ArchiveRecord? { stateMachine.published.withLock { $0.archive } }
 
     func apply(_ command: ArchiveCommand, at index: LogIndex, _ writer: inout Writer) throws(StorageError) {
         var record = archive
@@ -18,7 +18,7 @@ extension Engine {
         var evaluation = try evaluation(at: index, try clock(&writer), &writer)
         evaluation.set(.archivedIndex, record?.bytes)
         write(evaluation, nil, &writer)
-        published.withLock { [record] in $0.archive = record }
+        stateMachine.published.withLock { [record] in $0.archive = record }
     }
 
     /// Called after the tables were opened or replaced.
@@ -26,6 +26,6 @@ extension Engine {
         let stored = try view.get(.system, ClusterRecord.archivedIndex.key)
         let record = stored.flatMap { ArchiveRecord($0.bytes) }
         guard stored == nil || record != nil else { throw .damagedRecord("the archived index") }
-        published.withLock { $0.archive = record }
+        stateMachine.published.withLock { $0.archive = record }
     }
 }

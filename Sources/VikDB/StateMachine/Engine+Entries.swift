@@ -12,7 +12,7 @@ extension Engine {
         case .noOp:
             return nil
         case .configuration:
-            writer.level = nil
+            writer.stateMachine.level = nil
             noteConfiguration(payload)
             let key = ClusterRecord.configuration.key
             makeRoom(payloadBytes: key.count + payload.readableBytes, operations: 1, &writer)
@@ -39,7 +39,7 @@ extension Engine {
                     memtable.stage(.user, key, value, index: entry.index, ordinal: ordinal, head: head)
                 }
                 writer.appliedBytes += UInt64(Command.dataBytes(in: payload, operations: count))
-                writer.clientWrites += UInt64(count)
+                writer.stateMachine.clientWrites += UInt64(count)
                 if !writer.gaps.isEmpty { writer.gaps.fill(by: payload, at: entry.index) }
                 return .applied(operations: count)
             } catch {

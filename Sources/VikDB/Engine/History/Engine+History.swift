@@ -1,4 +1,3 @@
-import NIOCore
 import Synchronization
 import VikWire
 
@@ -63,15 +62,15 @@ extension Engine {
 
     private func oldestIndex(stored: LogIndex, applied: LogIndex) -> LogIndex {
         guard options.history != nil else { return applied }
-        return min(applied, max(stored, cutoffs.forgotten, published.withLock { $0.history.intactSince }))
+        return min(applied, max(stored, stateMachine.forgottenIndex, published.withLock { $0.history.intactSince }))
     }
 
     /// Nil while no history is kept.
     func historyPolicy(_ published: Published) -> HistoryPolicy? {
         guard let options = options.history, published.history.isEnabled else { return nil }
         var limits = published.history.limits
-        limits.floor = max(limits.floor, cutoffs.forgotten, published.history.intactSince)
-        limits.forgotten = cutoffs.forgotten
+        limits.floor = max(limits.floor, stateMachine.forgottenIndex, published.history.intactSince)
+        limits.forgotten = stateMachine.forgottenIndex
         return HistoryPolicy(
             options: options, limits: limits, wallTime: published.history.wallTime,
             labelledTimes: published.history.labelledTimes)
@@ -110,30 +109,5 @@ extension Engine {
             published.history.intactSince = table.until
             published.history.mayBeOverLimits = true
         }
-    }
-
-    /// Reads the replicated part of the state, after the tables were opened or replaced.
-    func loadHistoryState(from view: EngineView) throws(StorageError) {
-        var timeline = try HistoryTimeline(view)
-        let lastLabel = try timeline.lastLabel()?.index ?? 0
-        let configuration = try view.get(.system, ClusterRecord.configuration.key)
-        cutoffs.replace(with: try view.historyCutoffs())
-        var labelledTimes: [LogIndex: UnixTime] = [:]
-        for table in view.state.version.metadata.history {
-            var label = try timeline.label(of: table.until)
-            // If its label was pruned, the entry is at least as old as the oldest one.
-            if label == nil { label = try timeline.firstLabel(after: table.until) }
-            labelledTimes[table.until] = label?.time
-        }
-        published.withLock { published in
-            published.history.lastLabel = lastLabel
-            published.history.labelledTimes = labelledTimes
-        }
-        if let configuration { noteConfiguration(ByteBuffer(bytes: configuration.bytes)) }
-    }
-
-    func noteConfiguration(_ payload: ByteBuffer) {
-        guard let level = try? Configuration(from: payload).level, level >= .history else { return }
-        published.withLock { $0.history.isEnabled = true }
     }
 }

@@ -17,7 +17,7 @@ extension Engine {
                 policy.oldest(from: metadata.oldest, tables) == metadata.oldest
             {
                 isWithinSizeLimit = metadata.historyBytes <= policy.options.maxBytes
-                hasDroppedForgotten = tables.allSatisfy { cutoffs.forgotten <= $0.first }
+                hasDroppedForgotten = tables.allSatisfy { stateMachine.forgottenIndex <= $0.first }
             }
             return firstViolated([
                 ("until ascends", tables.map(\.until).isAscending),

@@ -23,8 +23,7 @@ struct FlushJob {
         do throws(StorageError) {
             while cursor.isValid {
                 let written = cursor.key
-                if trimsEffects, TransactionEffects.isLarge(written, cursor.value) {
-                    let trimmed = TransactionEffects.trimmed
+                if trimsEffects, let trimmed = StateMachine.trimmedValue(ofKey: written, cursor.value) {
                     try trimmed.span.withUnsafeBytes { mark throws(StorageError) in
                         try new.writer.add(written, mark)
                     }
@@ -51,8 +50,8 @@ struct FlushJob {
         var bytes: UInt64 = 0
         while cursor.isValid {
             let counted = cursor.key
-            let isTrimmed = trimsEffects && TransactionEffects.isLarge(counted, cursor.value)
-            let size = counted.count + (isTrimmed ? 1 : cursor.value.count)
+            let trimmed = trimsEffects ? StateMachine.trimmedValue(ofKey: counted, cursor.value) : nil
+            let size = counted.count + (trimmed?.count ?? cursor.value.count)
             let indexed = counted.count > TableWriter.longKeyBytes ? min(counted.count, size / Self.maxIndexDivisor) : 0
             bytes += UInt64(size + indexed) + Self.overheadPerEntry
             try Self.skipVersions(of: counted, cursor, into: nil)

@@ -113,11 +113,10 @@ final class RangeMerge {
 
     /// - Returns: the size of the value as written.
     private func write(_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) throws(StorageError) -> Int {
-        guard trimsEffects, TransactionEffects.isLarge(key, value) else {
+        guard trimsEffects, let trimmed = StateMachine.trimmedValue(ofKey: key, value) else {
             if !isDryRun { try output.add(key, value) }
             return value.count
         }
-        let trimmed = TransactionEffects.trimmed
         if !isDryRun { try trimmed.span.withUnsafeBytes { mark throws(StorageError) in try output.add(key, mark) } }
         return trimmed.count
     }

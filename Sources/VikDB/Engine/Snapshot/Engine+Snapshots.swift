@@ -1,4 +1,3 @@
-import NIOCore
 import Synchronization
 import VikWire
 
@@ -38,24 +37,8 @@ extension Engine {
         }
     }
 
-    /// Turns the data into the state of a new cluster that continues after `position`. This is a single manifest edit,
-    /// so a crash leaves either the old state or the new one. The log must then be reset to follow `position`.
-    ///
-    /// No node may be running on the store, and all applied entries must have been flushed.
-    ///
-    /// - Parameter configuration: the payload of the new cluster's configuration.
-    /// - Throws: ``StorageError`` if a file cannot be written. The store must then be reopened.
-    package func beginAnew(after position: FlushedPosition, configuration: ByteBuffer) throws(StorageError) {
-        precondition(flushed.index == appliedIndex, "unflushed entries would be lost")
-        // No archive has anything of the new cluster yet.
-        let removed: [ClusterRecord] = archive == nil ? [] : [.archivedIndex]
-        try replaceState(at: position) { maintenance throws(StorageError) in
-            try maintenance.beginAnew(after: position, configuration: configuration, removing: removed)
-        }
-    }
-
     /// Replaces the state with the one that `edit` installs, which is at a later position.
-    private func replaceState(
+    func replaceState(
         at position: FlushedPosition, _ edit: (inout TableMaintenance) throws(StorageError) -> Void
     ) throws(StorageError) {
         try writer.withLock { writer throws(StorageError) in
@@ -69,13 +52,10 @@ extension Engine {
             let memtable = Memtable(capacity: options.memtableMaxBytes)
             let state = ReadState(active: memtable, sealed: [], version: version)
             let view = EngineView(index: position.index, state: state, gaps: KeyGaps())
-            tokens.replace(with: try view.tokenTable())
-            try loadHistoryState(from: view)
-            try loadArchiveRecord(from: view)
+            try loadRecords(from: view)
             writer = Writer(
                 memtable: memtable, applied: position, sealedIndex: position.index, appliedBytes: writer.appliedBytes,
-                gaps: KeyGaps(minSteps: options.minGapSteps), endedKeys: writer.endedKeys,
-                clientWrites: writer.clientWrites, staleRecords: writer.staleRecords)
+                gaps: KeyGaps(minSteps: options.minGapSteps), stateMachine: writer.stateMachine.withoutRecords)
             let previous = published.withLock { published in
                 let previous = published.state
                 published.state = state
@@ -87,7 +67,7 @@ extension Engine {
             }
             tombstoneLimit.store(version.metadata.tombstonesWorthFlushing(options), ordering: .relaxed)
             withExtendedLifetime(previous) {}
-            readRecords(&writer)
+            loadRecordsForMetrics(&writer)
         }
     }
 }

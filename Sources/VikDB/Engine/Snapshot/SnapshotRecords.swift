@@ -57,9 +57,9 @@ package struct SnapshotRecords {
             offset += keyLength
             let value = UnsafeRawBufferPointer(rebasing: chunk[offset..<offset + valueLength])
             offset += valueLength
-            let record = try check(key, value)
-            if record == .configuration { configuration = Array(value) }
-            if case .token = record { tokenCount += 1 }
+            let kind = try check(key, value)
+            if kind == .configuration { configuration = Array(value) }
+            if kind == .token { tokenCount += 1 }
             try body(key, value)
             count += 1
         }
@@ -67,19 +67,19 @@ package struct SnapshotRecords {
 
     /// Validates the assumptions that table readers rely on.
     ///
-    /// - Returns: the cluster record that `key` identifies; nil for a user key.
+    /// - Returns: the kind of cluster record; nil for a user key.
     private mutating func check(
         _ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer
-    ) throws(SnapshotError) -> ClusterRecord? {
-        var clusterRecord: ClusterRecord?
+    ) throws(SnapshotError) -> StateMachine.RecordKind? {
+        var kind: StateMachine.RecordKind?
         switch KeySpace(rawValue: key[0]) {
         case .user:
             let bytes = InternalKey.userKey(key).count
             guard bytes <= WireLimits.maxKeyBytes else { throw malformed("a key of \(bytes) bytes") }
         case .system:
-            clusterRecord = ClusterRecord(key: InternalKey.userKey(key))
-            guard let clusterRecord else { throw malformed("an unknown key of the system space") }
-            guard clusterRecord.mayHold(value) else { throw malformed("a damaged record of the system space") }
+            kind = StateMachine.kind(ofRecord: InternalKey.userKey(key), value)
+            guard kind != .unknown else { throw malformed("an unknown key of the system space") }
+            guard kind != .damaged else { throw malformed("a damaged record of the system space") }
         case .effects, nil: throw malformed("the unknown space \(key[0])")
         }
         let valueBytes: Int
@@ -108,7 +108,7 @@ package struct SnapshotRecords {
         }
         lastStem.removeAll(keepingCapacity: true)
         lastStem.append(contentsOf: stem)
-        return clusterRecord
+        return kind
     }
 
     private func malformed(_ reason: String) -> SnapshotError {

@@ -78,6 +78,24 @@ struct TableFooter: Equatable {
         self.version = version
     }
 
+    /// The oldest version that can hold the records and effects that `level` introduced.
+    static func version(for level: Level) -> UInt32 {
+        switch level {
+        case .first: plainVersion
+        case .transactions: versionWithHeads
+        case .lifetimes: versionWithLifetimes
+        case .idempotencyKeys: versionWithIdempotencyKeys
+        case .cleanup: versionWithDigests
+        case .counters: versionWithCounters
+        case .tokens: versionWithTokens
+        case .leaseIDs: versionWithLeaseIDs
+        case .history: versionWithHistory
+        case .archive: versionWithArchive
+        case .labelRuns: versionWithLabelRuns
+        case .backupReports: versionWithBackupReports
+        }
+    }
+
     func write(into buffer: inout ByteBuffer) {
         let start = buffer.writerIndex
         for handle in [index, filter, properties] {

@@ -89,22 +89,8 @@ final class TableWriter {
             version = max(version, ValueHead.tableVersion(of: value))
         } else if InternalKey.isDelete(key), !value.isEmpty {
             version = max(version, TableFooter.versionWithHistory)
-        } else if key[0] == KeySpace.effects.rawValue {
-            version = max(version, TransactionEffects.tableVersion(of: value))
-        } else if key[0] == KeySpace.system.rawValue {
-            switch ClusterRecord.level(ofKey: key, value) {
-            case .first, .transactions: break
-            case .lifetimes: version = max(version, TableFooter.versionWithLifetimes)
-            case .idempotencyKeys: version = max(version, TableFooter.versionWithIdempotencyKeys)
-            case .cleanup: version = max(version, TableFooter.versionWithDigests)
-            case .counters: version = max(version, TableFooter.versionWithCounters)
-            case .tokens: version = max(version, TableFooter.versionWithTokens)
-            case .leaseIDs: version = max(version, TableFooter.versionWithLeaseIDs)
-            case .history: version = max(version, TableFooter.versionWithHistory)
-            case .archive: version = max(version, TableFooter.versionWithArchive)
-            case .labelRuns: version = max(version, TableFooter.versionWithLabelRuns)
-            case .backupReports: version = TableFooter.versionWithBackupReports
-            }
+        } else if key[0] != KeySpace.user.rawValue {
+            version = max(version, TableFooter.version(for: StateMachine.level(ofKey: key, value)))
         }
     }
 

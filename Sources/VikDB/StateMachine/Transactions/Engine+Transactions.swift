@@ -23,7 +23,7 @@ extension Engine {
         // Large results end the run early too, because all of them wait in memory until their clients take them.
         reads += evaluation.resultBytes / TransactionEvaluation.bytesPerRead
         write(evaluation, TransactionEffects(decision, puts: evaluation.puts), by: author, &writer)
-        writer.clientWrites += UInt64(evaluation.writes.count)
+        writer.stateMachine.clientWrites += UInt64(evaluation.writes.count)
         reads += evaluation.reads
         return .decided(decision, evaluation.results)
     }
@@ -38,10 +38,10 @@ extension Engine {
         let ended = try evaluation.end(entry.due)
         evaluation.set(.clock, clock.bytes)
         write(evaluation, TransactionEffects(expired: ended.expired, leased: ended.leased), &writer)
-        writer.endedKeys += UInt64(evaluation.writes.count)
+        writer.stateMachine.endedKeys += UInt64(evaluation.writes.count)
         reads += evaluation.reads
-        writer.clock = clock
-        writer.hasNews = true
+        writer.stateMachine.clock = clock
+        writer.stateMachine.hasNews = true
     }
 
     func apply(
@@ -60,7 +60,7 @@ extension Engine {
             result = .leased(try evaluation.carryOut(command))
         }
         write(evaluation, TransactionEffects(expired: [], leased: evaluation.writes.map(\.key)), by: author, &writer)
-        writer.endedKeys += UInt64(evaluation.writes.count)
+        writer.stateMachine.endedKeys += UInt64(evaluation.writes.count)
         reads += evaluation.reads
         return result
     }
@@ -70,7 +70,7 @@ extension Engine {
     ) throws(StorageError) {
         let clock = try clock(&writer)
         var evaluation = try evaluation(at: index, clock, &writer)
-        writer.staleRecords += UInt64(try evaluation.clean(entry))
+        writer.stateMachine.staleRecords += UInt64(try evaluation.clean(entry))
         write(evaluation, nil, &writer)
         reads += evaluation.reads
     }
@@ -94,8 +94,8 @@ extension Engine {
         at index: LogIndex, _ clock: ClusterClock, _ writer: inout Writer, for principal: Principal? = nil
     ) throws(StorageError) -> TransactionEvaluation {
         let state = published.withLock { $0.state }
-        let level = if let known = writer.level { known } else { try level(in: state, before: index) }
-        writer.level = level
+        let level = if let known = writer.stateMachine.level { known } else { try level(in: state, before: index) }
+        writer.stateMachine.level = level
         var evaluation = TransactionEvaluation(state, at: index, level, time: clock.time)
         if principal != nil {
             evaluation.principal = principal
@@ -105,8 +105,8 @@ extension Engine {
     }
 
     func clock(_ writer: inout Writer) throws(StorageError) -> ClusterClock {
-        let clock = if let known = writer.clock { known } else { try view().clock() }
-        writer.clock = clock
+        let clock = if let known = writer.stateMachine.clock { known } else { try view().clock() }
+        writer.stateMachine.clock = clock
         return clock
     }
 
@@ -142,16 +142,16 @@ extension Engine {
             }
         }
         writer.appliedBytes += UInt64(bytes)
-        writer.firstNewDeadline = min(writer.firstNewDeadline, evaluation.firstDeadline)
+        writer.stateMachine.firstNewDeadline = min(writer.stateMachine.firstNewDeadline, evaluation.firstDeadline)
         if let memory = evaluation.memory {
-            writer.memory = memory
-            writer.hasNews = true
+            writer.stateMachine.memory = memory
+            writer.stateMachine.hasNews = true
         }
     }
 
     /// The earliest deadline added since the last call, or `.never` if there was none. Thread-safe.
     package func takeFirstNewDeadline() -> ClusterTime {
-        let deadline = firstNewDeadline.exchange(.max, ordering: .acquiring)
+        let deadline = stateMachine.firstNewDeadline.exchange(.max, ordering: .acquiring)
         return deadline == .max ? .never : ClusterTime(rawValue: UInt64(deadline))
     }
 
@@ -215,6 +215,9 @@ extension Engine {
         let transaction = try decode(entry) { () throws(WireError) in try Transaction(from: entry.payload) }
         return (effects ?? TransactionEffects()).changes(of: transaction, at: entry.index)
     }
+
+    /// How many keys clients have put or deleted since the engine was opened. Each may have left a stale record.
+    package var clientWriteCount: UInt64 { stateMachine.clientWrites.load(ordering: .acquiring) }
 
     /// Allows the effects of entries up to `index` to be dropped, because the log no longer has them. Thread-safe.
     package func forgetEffects(through index: LogIndex) {

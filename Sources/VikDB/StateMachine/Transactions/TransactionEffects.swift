@@ -32,18 +32,13 @@ struct TransactionEffects: Equatable {
     static let trimmed: [UInt8] = [2]
     static let largeBytes = 1_024
 
-    /// Whether this entry of a table is one to trim.
-    static func isLarge(_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) -> Bool {
-        key[0] == KeySpace.effects.rawValue && value.count >= largeBytes
-    }
-
-    /// The oldest table format that can hold this record.
-    static func tableVersion(of stored: UnsafeRawBufferPointer) -> UInt32 {
+    /// The lowest level at which this record can exist.
+    static func level(of stored: UnsafeRawBufferPointer) -> Level {
         switch stored.first {
-        case layout: TableFooter.versionWithHeads
-        case trimmed[0]: TableFooter.versionWithDigests
-        case layoutWithEtcdIDs: TableFooter.versionWithLeaseIDs
-        default: TableFooter.versionWithCounters
+        case layout: .transactions
+        case trimmed[0]: .cleanup
+        case layoutWithEtcdIDs: .leaseIDs
+        default: .counters
         }
     }
 

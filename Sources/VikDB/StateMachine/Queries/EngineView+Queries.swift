@@ -10,6 +10,35 @@ extension EngineView {
     /// An ascending scan checks for the end of its range each time it has skipped this many entries.
     private static let skippedAtOnce = 1_000
 
+    /// Executes a client's query, which sees only the user space.
+    ///
+    /// - Throws: ``StorageError`` if a table cannot be read or is damaged. This applies to every read.
+    package func execute(_ query: Query) throws(StorageError) -> QueryResult {
+        switch query {
+        case .get(let key):
+            return .value(try value(of: key))
+        case .range(let range):
+            return .page(try page(range))
+        case .stateHash:
+            return .stateHash(try stateHash())
+        case .changes, .changesWithPrevious, .history, .log: preconditionFailure("the shell handles this query")
+        case .listing(let listing): return .listing(try page(listing))
+        case .pinned(_, let range): return .page(try page(range))
+        case .decide(let transaction, let along):
+            // The transaction writes nothing, so the cluster's level does not restrict it.
+            var evaluation = TransactionEvaluation(state, at: index + 1, .newest, time: try clock().time)
+            let decision = try evaluation.decide(transaction, along)
+            return .decided(decision, evaluation.results)
+        case .lease(let id): return .lease(try lease(id))
+        case .leases(let first, let limit):
+            let (leases, next) = try leases(from: first, limit: limit)
+            return .leases(leases, next: next)
+        case .tokens(let first, let limit):
+            let (tokens, next) = try tokens(from: first, limit: limit)
+            return .tokens(tokens, next: next)
+        }
+    }
+
     /// Always inlined, so that a read of the present does not even test `point`.
     @inline(__always)
     func value(of key: [UInt8], at point: LogIndex? = nil) throws(StorageError) -> StoredValue? {

@@ -6,17 +6,6 @@ extension EngineView {
     private static let maxSteps = 256
     private static let skippedPerStep = 64
 
-    /// The same memtables and tables, as of another index up to which they hold all entries.
-    func view(at index: LogIndex) -> EngineView {
-        EngineView(index: index, state: state, gaps: KeyGaps())
-    }
-
-    /// Whether both views retain the same memtables and tables.
-    func sharesStorage(with other: EngineView) -> Bool {
-        state.active === other.state.active && state.version === other.state.version
-            && state.sealed.count == other.state.sealed.count
-    }
-
     func page(_ query: ListingQuery) throws(StorageError) -> ListingPage {
         var page = try storedPage(query)
         try makeExpiriesRelative(&page.items)

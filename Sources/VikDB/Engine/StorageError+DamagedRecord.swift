@@ -1,0 +1,7 @@
+extension StorageError {
+    /// A record passed its table's checksum but does not decode. The node stops, because guessing could make replicas
+    /// diverge.
+    static func damagedRecord(_ subject: String) -> StorageError {
+        .incompatible(path: "-sstable-dir", reason: "the record of \(subject) cannot be read; run vikdb check")
+    }
+}

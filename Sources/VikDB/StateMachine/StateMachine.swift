@@ -1,0 +1,51 @@
+import Synchronization
+import VikWire
+
+/// What the state machine keeps in memory: copies of some cluster records, and counters. Each ``Engine`` has one.
+/// Thread-safe.
+final class StateMachine: Sendable {
+    /// The part that only the applying thread uses, under the lock of the engine's writer.
+    struct ApplyState {
+        /// The level of the newest configuration applied; nil until a transaction needs it.
+        var level: Level?
+        /// As of the last entry applied; nil until first needed.
+        var clock: ClusterClock?
+        /// The earliest deadline added by the entry being applied.
+        var firstNewDeadline = ClusterTime.never
+        /// The number of keys that have expired since the engine was opened.
+        var endedKeys: UInt64 = 0
+        /// Likewise, the number of keys that clients have put or deleted, and of stale records removed.
+        var clientWrites: UInt64 = 0
+        var staleRecords: UInt64 = 0
+        /// As of the last entry applied.
+        var memory = IdempotencyMemory()
+        /// Whether `memory` or `clock` has changed since it was last published.
+        var hasNews = false
+    }
+
+    struct PublishedRecords {
+        /// The cluster's idempotency keys and clock, for metrics.
+        var memory = IdempotencyMemory()
+        var time = ClusterTime.start
+        var archive: ArchiveRecord?
+    }
+
+    let tokens = TokenRegistry()
+    let cutoffs = HistoryCutoffRegistry()
+    let published = Mutex(PublishedRecords())
+    /// The counters of ``ApplyState``, as of the last batch of entries.
+    let endedKeys = Atomic<UInt64>(0)
+    let staleRecords = Atomic<UInt64>(0)
+    let clientWrites = Atomic<UInt64>(0)
+    /// Signed, because `Atomic.min` treats a large unsigned number as negative (Swift 6.3).
+    let firstNewDeadline = Atomic<Int64>(.max)
+
+    func publishRecords(_ state: inout ApplyState) {
+        guard state.hasNews else { return }
+        state.hasNews = false
+        published.withLock {
+            $0.memory = state.memory
+            $0.time = state.clock?.time ?? .start
+        }
+    }
+}

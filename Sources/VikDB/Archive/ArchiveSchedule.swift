@@ -66,12 +66,16 @@ struct ArchiveSchedule {
     }
 
     private struct Pauses {
-        var fetching: RetryPause = RetryPause(longest: .seconds(2))
-        var storing: RetryPause = RetryPause(longest: .seconds(30))
-        var reporting: RetryPause = RetryPause(longest: .seconds(30))
-        var backingUp: RetryPause = RetryPause(longest: .seconds(120))
+        var fetching: ExponentialBackoff = Pauses.backoff(upTo: .seconds(2))
+        var storing: ExponentialBackoff = Pauses.backoff(upTo: .seconds(30))
+        var reporting: ExponentialBackoff = Pauses.backoff(upTo: .seconds(30))
+        var backingUp: ExponentialBackoff = Pauses.backoff(upTo: .seconds(120))
         /// Storage that loses whatever it is given must not get one full backup after another.
-        var repairing: RetryPause = RetryPause(longest: .seconds(60))
+        var repairing: ExponentialBackoff = Pauses.backoff(upTo: .seconds(60))
+
+        private static func backoff(upTo longest: Duration) -> ExponentialBackoff {
+            ExponentialBackoff(first: .milliseconds(250), longest: longest)
+        }
     }
 
     /// A node that has the entries may just be busy, so the others must deny them this often before there is a gap.

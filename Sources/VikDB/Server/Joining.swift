@@ -47,13 +47,13 @@ final class JoinRounds {
 
     private final class AskedMember {
         let address: PeerAddress
-        var retryDelay: RetryDelay
+        var backoff: ExponentialBackoff
         /// The last logged reason why it did not answer. Each is logged once.
         var trouble: String?
 
-        init(_ address: PeerAddress, _ retryDelay: RetryDelay) {
+        init(_ address: PeerAddress, _ backoff: ExponentialBackoff) {
             self.address = address
-            self.retryDelay = retryDelay
+            self.backoff = backoff
         }
     }
 
@@ -72,9 +72,7 @@ final class JoinRounds {
         members = join.members.enumerated().map { place, address in
             AskedMember(
                 PeerAddress(address, resolver: resolver, eventLoop: eventLoop, options: options, logger: logger),
-                RetryDelay(
-                    minimum: options.minRetryDelay, maximum: options.maxRetryDelay,
-                    seed: options.seed &+ UInt64(place)))
+                options.redialBackoff(seed: options.seed &+ UInt64(place)))
         }
     }
 
@@ -103,7 +101,7 @@ final class JoinRounds {
     }
 
     private func askLater(_ member: AskedMember) {
-        eventLoop.assumeIsolated().scheduleTask(in: member.retryDelay.next()) { self.ask(member) }
+        eventLoop.assumeIsolated().scheduleTask(in: TimeAmount(member.backoff.nextPause())) { self.ask(member) }
     }
 
     /// Checks whether the member's recorded address belongs to this machine. It does not if this machine was replaced

@@ -25,7 +25,7 @@ final class PeerLink: PeerConnectionOwner {
     private let maxQueueBytes: Int
     private var logger: Logger
     private var state = State.new
-    private var retryDelay: RetryDelay
+    private var backoff: ExponentialBackoff
     /// The last logged reason why the peer cannot be reached. Each is logged once.
     private var trouble: String?
     /// Why the last connection or attempt failed; nil before the first failure.
@@ -58,9 +58,7 @@ final class PeerLink: PeerConnectionOwner {
         let options = transport.options
         quietUntil = .now() + options.startupGrace
         maxQueueBytes = options.maxQueueBytes(channel)
-        retryDelay = RetryDelay(
-            minimum: options.minRetryDelay, maximum: options.maxRetryDelay,
-            seed: options.seed ^ member.rawValue ^ UInt64(channel.rawValue))
+        backoff = options.redialBackoff(seed: options.seed ^ member.rawValue ^ UInt64(channel.rawValue))
         logger = transport.logger
         logger[metadataKey: "peer"] = "\(peer.address)"
         logger[metadataKey: "channel"] = "\(channel)"
@@ -199,7 +197,8 @@ final class PeerLink: PeerConnectionOwner {
             }
         }
         // A rejected node may become a member again, but that is not urgent.
-        let pause = wasTurnedAway ? retryDelay.longest() : retryDelay.next()
+        if wasTurnedAway { backoff.skipToLongest() }
+        let pause = TimeAmount(backoff.nextPause())
         redialsFrom =
             wasTurnedAway ? .distantFuture : wasUnreachable ? .now() : .now() + transport.options.minRetryDelay
         let timer = transport.eventLoop.assumeIsolated().scheduleTask(in: pause) {
@@ -252,7 +251,7 @@ final class PeerLink: PeerConnectionOwner {
         if !wasOpen { target.failed(at: connection.remoteAddress) }
         if wasOpen {
             // A connection that breaks soon counts as a failed attempt, so that the pauses still grow.
-            if openedAt + transport.options.maxRetryDelay < .now() { retryDelay.reset() }
+            if openedAt + transport.options.maxRetryDelay < .now() { backoff.reset() }
             transport.tellDelegateLater { [member, channel] in $0.transportDisconnected(member, channel) }
         }
         open = nil
@@ -260,40 +259,5 @@ final class PeerLink: PeerConnectionOwner {
         unsentBytes = 0
         guard case .connected = state else { return }
         retry(after: wasOpen || ending != .closedByPeer ? ending : .unanswered, wasOpen: wasOpen)
-    }
-}
-
-/// The pauses between attempts to dial a peer: exponential backoff with a maximum, and with jitter, so that nodes that
-/// failed together do not retry together. The same seed gives the same pauses.
-package struct RetryDelay {
-    private let minimum: Int64
-    private let maximum: Int64
-    private var ceiling: Int64
-    private var random: SplitMix64
-
-    package init(minimum: TimeAmount, maximum: TimeAmount, seed: UInt64) {
-        precondition(minimum.nanoseconds >= 1 && minimum <= maximum)
-        self.minimum = minimum.nanoseconds
-        self.maximum = maximum.nanoseconds
-        ceiling = minimum.nanoseconds
-        random = SplitMix64(seed: seed)
-    }
-
-    /// A random pause between half the ceiling and the ceiling, which then doubles.
-    package mutating func next() -> TimeAmount {
-        let pause = ceiling - Int64(random.next() % UInt64(ceiling / 2 + 1))
-        ceiling = min(maximum, ceiling * 2)
-        return .nanoseconds(pause)
-    }
-
-    /// As if the ceiling had already reached its maximum.
-    package mutating func longest() -> TimeAmount {
-        ceiling = maximum
-        return next()
-    }
-
-    /// After a success.
-    package mutating func reset() {
-        ceiling = minimum
     }
 }

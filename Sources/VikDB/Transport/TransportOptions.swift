@@ -74,6 +74,11 @@ package struct TransportOptions: Sendable {
         case .snapshot: maxSnapshotQueueBytes
         }
     }
+
+    /// The pauses between attempts to reach one address.
+    func redialBackoff(seed: UInt64) -> ExponentialBackoff {
+        ExponentialBackoff(first: Duration(minRetryDelay), longest: Duration(maxRetryDelay), jitterSeed: seed)
+    }
 }
 
 /// Receives the transport's events on the node's loop. It may call the transport, which never calls back from within

@@ -70,7 +70,7 @@ final class HTTPConnection: ChannelDuplexHandler {
     /// How soon after its request a client closes its side if it still waits for the response.
     private static let halfCloseTime: TimeAmount = .milliseconds(20)
     private(set) var input: Input = .open
-    /// When the last request was complete whose dialect ``Dialect/needsCleanup``. Others do not read the clock.
+    /// When the last request was complete. Set only if its dialect ``Dialect/needsCleanup``.
     private var requestTime: NIODeadline = .distantPast
 
     /// Starts small, because few clients pipeline requests.
@@ -343,7 +343,7 @@ final class HTTPConnection: ChannelDuplexHandler {
     /// Makes every decision that needs only the head: redirects, rejections, and the response to `Expect`.
     private func begin(_ head: HTTPRequestHead) {
         isHTTP10 = head.version.minor == 0
-        dialect = Dialect(of: head.uri, on: loop)
+        dialect = Dialect(of: head.uri, loop.options)
         pieces = (count: 0, bytes: 0)
         stopCheckingToken()
         var framing = ResponseFraming(omitsBody: RequestMethod(head.method) == .head)

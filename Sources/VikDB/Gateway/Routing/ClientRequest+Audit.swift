@@ -11,8 +11,7 @@ extension ClientRequest {
         guard isAlwaysAudited || isDenied || isAuditedWrite else { return }
         var record = AuditRecord(
             client: client, identity: access?.actor ?? .anonymous, method: method, path: endpoint.path,
-            subject: handler.subject,
-            status: status, reason: reason)
+            subject: handler.subject, status: status, reason: reason)
         // A stream may be denied after its head was sent.
         if let denial = access?.denial, status == .ok || status == nil {
             record.status = denial.status

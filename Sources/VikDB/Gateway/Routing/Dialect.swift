@@ -11,8 +11,8 @@ enum Dialect: CaseIterable {
     case etcd
 
     @inline(__always)
-    init(of target: String, on host: some RequestHost) {
-        self = host.options.servesEtcdRoutes && EtcdRoutes.contains(target) ? .etcd : .native
+    init(of target: String, _ options: borrowing GatewayOptions) {
+        self = options.servesEtcdRoutes && EtcdRoutes.contains(target) ? .etcd : .native
     }
 
     // MARK: Requests

@@ -9,7 +9,7 @@ package struct APICredentials: Sendable {
     /// The node's certificate, as clients see it.
     package let certificate: PeerCertificate
     /// The validity periods, starting with the node's certificate.
-    package let ends: [CertificateValidity]
+    package let validities: [CertificateValidity]
 
     /// - Parameters:
     ///   - certificate: the node's certificate and any intermediates up to a CA that clients trust, in PEM.
@@ -35,7 +35,7 @@ package struct APICredentials: Sendable {
         }
         context = try CertifiedKey.context(tls)
         clientAuthorities = authorities
-        ends = own.ends + own.rootEnds + (authorities?.ends(in: .authorities) ?? [])
+        validities = own.validities + own.rootValidities + (authorities?.validities(in: .authorities) ?? [])
         self.certificate = PeerCertificate(own.chain[0].der)
     }
 

@@ -137,14 +137,14 @@ struct CertifiedKey {
     }
 
     /// The certificates whose expiry matters to a verifier. A root included in the chain is never checked.
-    var ends: [CertificateValidity] {
+    var validities: [CertificateValidity] {
         chain.enumerated().filter { place, certificate in place == 0 || !certificate.isIssued(by: certificate) }
             .map { place, certificate in CertificateValidity(certificate, source: .own, isAuthority: place > 0) }
     }
 
     /// The roots included in the chain. They show when the copies that clients trust will expire.
-    var rootEnds: [CertificateValidity] {
+    var rootValidities: [CertificateValidity] {
         let roots = chain.dropFirst().filter { $0.isIssued(by: $0) }
-        return TrustedAuthorities(certificates: roots).ends(in: .own)
+        return TrustedAuthorities(certificates: roots).validities(in: .own)
     }
 }

@@ -65,11 +65,11 @@ package struct ExpiryWarnings: Sendable {
 
     /// Returns the warnings that are due now.
     package mutating func due(
-        _ ends: [CertificateValidity], at now: Int
+        _ validities: [CertificateValidity], at now: Int
     ) -> [(end: CertificateValidity, cause: Cause, daysLeft: Int)] {
         var due: [(CertificateValidity, Cause, Int)] = []
         var urgencies: [String: Int] = [:]
-        for end in ends {
+        for end in validities {
             guard let (cause, urgency) = Self.judge(end.validity, at: now) else { continue }
             let name = "\(end.source) \(end.isAuthority ? end.subject : "")"
             // CAs may share a name.

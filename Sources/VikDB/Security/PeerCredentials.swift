@@ -14,7 +14,7 @@ package struct PeerCredentials: Sendable {
     /// The fingerprint of this node's certificate.
     package let fingerprint: CertificateFingerprint
     /// The validity periods of operator-supplied certificates, if any, starting with this node's own.
-    package let ends: [CertificateValidity]
+    package let validities: [CertificateValidity]
     private let context: NIOSSLContext
     /// This node's certificate, followed by any intermediates.
     private let chain: [ParsedCertificate]
@@ -46,12 +46,12 @@ package struct PeerCredentials: Sendable {
         if let authorities { trusted = try CertificateFile.authorities(authorities) }
         try self.init(
             own.chain, key: own.key, authorities: trusted, secrets: secrets,
-            ends: own.ends + (trusted?.ends(in: .authorities) ?? []))
+            validities: own.validities + (trusted?.validities(in: .authorities) ?? []))
     }
 
     private init(
         _ chain: [ParsedCertificate], key: NIOSSLPrivateKey, authorities: TrustedAuthorities? = nil,
-        secrets: [ClusterSecret], ends: [CertificateValidity] = []
+        secrets: [ClusterSecret], validities: [CertificateValidity] = []
     ) throws(CredentialsError) {
         // Peers must always present a certificate. The handlers' callbacks decide whether it is acceptable.
         var tls = TLSConfiguration.makeServerConfigurationWithMTLS(
@@ -63,7 +63,7 @@ package struct PeerCredentials: Sendable {
         self.chain = chain
         self.secrets = secrets
         self.authorities = authorities
-        self.ends = ends
+        self.validities = validities
     }
 
     /// Why nodes that trust the same CAs would reject this node's certificate, if they would. Host names and dates are

@@ -20,7 +20,7 @@ struct TrustedAuthorities: Sendable {
     }
 
     /// Among certificates with the same name and key, only the latest to expire counts.
-    func ends(in source: CertificateValidity.Source) -> [CertificateValidity] {
+    func validities(in source: CertificateValidity.Source) -> [CertificateValidity] {
         let lasting = Dictionary(certificates.map { ($0.owner, $0) }) { one, other in
             one.validity.upperBound < other.validity.upperBound ? other : one
         }

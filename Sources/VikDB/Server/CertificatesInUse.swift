@@ -11,8 +11,8 @@ struct CertificatesInUse {
     ///
     /// - Parameter now: in seconds since 1970.
     func warnings(at now: Int) -> [String] {
-        let api = api?.current.ends
-        let peers = peers?.current.ends
+        let api = api?.current.validities
+        let peers = peers?.current.validities
         let expiries: [(subject: String, time: Int?)] = [
             ("the certificate of -tls-cert-file", api?.own?.upperBound),
             ("a CA for clients' connections", api?.firstAuthorityEnd),

@@ -93,8 +93,8 @@ package final class Node: KeyValueService {
     package var metrics: NodeMetrics {
         var metrics = board.metrics
         gatewayMetrics.copy(into: &metrics)
-        let api = certificates.api?.current.ends
-        let peers = certificates.peers?.current.ends
+        let api = certificates.api?.current.validities
+        let peers = certificates.peers?.current.validities
         metrics.apiCertificateExpiry = api?.own?.upperBound
         metrics.peerCertificateExpiry = peers?.own?.upperBound
         metrics.apiAuthorityExpiry = api?.firstAuthorityEnd

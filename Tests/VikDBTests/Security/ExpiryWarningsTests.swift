@@ -14,8 +14,9 @@ import VikTestSupport
     }
 
     /// The days of a year on which a warning is logged, with a check twice an hour.
-    private static func days(_ ends: (_ day: Int) -> [CertificateValidity]) -> [(day: Int, cause: ExpiryWarnings.Cause)]
-    {
+    private static func days(_ validities: (_ day: Int) -> [CertificateValidity]) -> [(
+        day: Int, cause: ExpiryWarnings.Cause
+    )] {
         var warnings = ExpiryWarnings()
         let checksPerDay: Int = 48
         let interval: Int = Self.day / checksPerDay
@@ -24,7 +25,9 @@ import VikTestSupport
             let midnight: Int = start + day * Self.day
             for check in 0..<checksPerDay {
                 let now: Int = midnight + check * interval + 1
-                for warning in warnings.due(ends(day), at: now) { logged.append((day: day, cause: warning.cause)) }
+                for warning in warnings.due(validities(day), at: now) {
+                    logged.append((day: day, cause: warning.cause))
+                }
             }
         }
         return logged
@@ -55,11 +58,11 @@ import VikTestSupport
 
     @Test func authorityExpiryIsTrackedApartFromTheNodesCertificate() {
         var warnings = ExpiryWarnings()
-        let ends = [Self.end(after: 400), Self.end(after: 20, isAuthority: true)]
-        let due = warnings.due(ends, at: Self.start)
-        #expect(due.map(\.end) == [ends[1]] && due.map(\.daysLeft) == [20])
-        #expect(ends.own?.upperBound == Self.start + 400 * Self.day)
-        #expect(ends.firstAuthorityEnd == Self.start + 20 * Self.day)
+        let validities = [Self.end(after: 400), Self.end(after: 20, isAuthority: true)]
+        let due = warnings.due(validities, at: Self.start)
+        #expect(due.map(\.end) == [validities[1]] && due.map(\.daysLeft) == [20])
+        #expect(validities.own?.upperBound == Self.start + 400 * Self.day)
+        #expect(validities.firstAuthorityEnd == Self.start + 20 * Self.day)
     }
 
     /// A CA may be succeeded by another with the same name, and both may be trusted for a while.
@@ -70,10 +73,10 @@ import VikTestSupport
 
     @Test func certificateThatIsNotYetValidGetsOneWarning() {
         var warnings = ExpiryWarnings()
-        let ends = [Self.end(after: 20)]
-        #expect(warnings.due(ends, at: Self.start - 1).map(\.cause) == [.notYetValid])
-        #expect(warnings.due(ends, at: Self.start - 1).isEmpty)
-        #expect(warnings.due(ends, at: Self.start).map(\.cause) == [.expiresSoon])
+        let validities = [Self.end(after: 20)]
+        #expect(warnings.due(validities, at: Self.start - 1).map(\.cause) == [.notYetValid])
+        #expect(warnings.due(validities, at: Self.start - 1).isEmpty)
+        #expect(warnings.due(validities, at: Self.start).map(\.cause) == [.expiresSoon])
     }
 
     /// Among certificates with the same name and key, the one that expires last counts.
@@ -85,7 +88,7 @@ import VikTestSupport
             try PeerCredentials(
                 certificate: own.certificate, key: own.key, authorities: authorities.flatMap(\.files.certificate),
                 secrets: []
-            ).ends.firstAuthorityEnd
+            ).validities.firstAuthorityEnd
         }
         #expect(try firstEnd([former]) == former.validity.upperBound)
         #expect(try firstEnd([former, renewed]) == renewed.validity.upperBound)

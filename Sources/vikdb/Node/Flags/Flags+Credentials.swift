@@ -29,7 +29,7 @@ extension Flags {
             authority: security.tlsClientCAFile.map { ("-tls-client-ca-file", $0) })
         let loaded = try LiveFiles.reading(
             files.paths, certificate: tlsCertFile, authorities: security.tlsClientCAFile,
-            validities: { (api: APICredentials) in api.ends }
+            validities: { (api: APICredentials) in api.validities }
         ) {
             () throws(StartError) in
             try files.read { certificate, key, authority throws(CredentialsError) in
@@ -65,7 +65,7 @@ extension Flags {
         ]
         var loaded = try LiveFiles.reading(
             paths.compactMap(\.self), certificate: security.peerCertFile, authorities: security.peerCAFile,
-            validities: { (peers: PeerCredentials) in peers.ends }
+            validities: { (peers: PeerCredentials) in peers.validities }
         ) {
             [main, security] () throws(StartError) in try Self.peerCredentials(main, security)
         }

@@ -127,7 +127,7 @@ extension VikClient {
             let unreachable: [String]
             let nextPath: String?
         }
-        var usage: TokenUsage = TokenUsage()
+        var usage = TokenUsage()
         var next: String? = "/auth/tokens?last_used=true"
         while let path = next {
             var request = APIRequest(.get, path)

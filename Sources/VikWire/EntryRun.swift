@@ -18,7 +18,7 @@ package struct EntryRun: Equatable, Sendable {
     /// Its ``Entry/checksum``, if known. A store that was rolled back may reuse an index and term for another entry.
     package let previousChecksum: UInt32?
     package private(set) var last: LogPlace
-    private var body: ByteBuffer = ByteBuffer()
+    private var body = ByteBuffer()
 
     package init(clusterID: ClusterID, after previous: LogPlace, checksum: UInt32? = nil) {
         previousChecksum = checksum == 0 ? nil : checksum

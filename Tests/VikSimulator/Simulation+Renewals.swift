@@ -4,7 +4,7 @@ import VikWire
 
 /// A write that a scenario has sent. Bound to its simulation.
 package final class SubmittedWrite {
-    fileprivate let client: SimulatedSink = SimulatedSink()
+    fileprivate let client = SimulatedSink()
     private var received: AnyOutcome?
 
     /// Nil until the node has replied.

@@ -98,7 +98,7 @@ package struct ArchiveReader {
 
     /// What ``verify()`` has found so far, and what it has yet to read.
     private struct Verification {
-        var verdict: Verdict = Verdict()
+        var verdict = Verdict()
         var unread: Set<ArchiveFile>
     }
 

@@ -71,7 +71,7 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
     @exclusivity(unchecked) private var slots: [Slot] = []
     private var freeSlots: [Int] = []
     private var connectionCount = 0
-    private var deadlineChecks: SlotTimers = SlotTimers()
+    private var deadlineChecks = SlotTimers()
     private var pauses = PauseDetector()
     private var sweeper: RepeatedTask?
     /// Bytes held per slot for large incoming bodies, and for large responses that clients have not read yet.

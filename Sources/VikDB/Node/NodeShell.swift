@@ -46,13 +46,13 @@ package final class NodeShell {
     package var onEarlyReply: ((RenewalPrediction) -> Void)?
 
     // Time and history.
-    var expiry: ExpirySchedule = ExpirySchedule()
+    var expiry = ExpirySchedule()
     var history: HistoryUpkeep
     var archive = ArchiveMonitor()
 
     // The cluster.
     var bootstrap: BootstrapAttempt
-    var dialList: DialList = DialList()
+    var dialList = DialList()
     var rejections = PeerRejections()
 
     // Snapshots.

@@ -5,7 +5,7 @@ import Synchronization
 /// but their names exist only in memory, and nothing is synced. Each holds a descriptor until it is removed.
 package final class ScratchFileSystem: FileSystem {
     private let directory: String
-    private let disk: PosixFileSystem = PosixFileSystem()
+    private let disk = PosixFileSystem()
     private let files: Mutex<[String: any File]> = Mutex([:])
 
     package init(in directory: String) {

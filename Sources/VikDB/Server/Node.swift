@@ -10,7 +10,7 @@ package final class Node: KeyValueService {
     package let identity: NodeIdentity
     package let tokens: any TokenDirectory
     package let cutoffs: any HistoryCutoffSource
-    package let gatewayMetrics: GatewayMetrics = GatewayMetrics()
+    package let gatewayMetrics = GatewayMetrics()
     let stores: StoreIdentity
     let inbox: LoopInbox
     private let board: StatusBoard

@@ -15,7 +15,7 @@ enum ArchiverProgram {
     /// to its process group.
     private static let duplicateSignalWindow: TimeAmount = .seconds(1)
     private static let firstSignalTime: Mutex<MonotonicInstant?> = Mutex(nil)
-    private static let log: ArchiverLog = ArchiverLog()
+    private static let log = ArchiverLog()
 
     static func run(from source: any ArchiveSource, to location: ArchiveLocation, options: ArchiveOptions)
         throws(CommandFailure)

@@ -63,7 +63,7 @@ struct TransactionCommand: RemoteCommand {
         name: .both("output"),
         help: .value("text|json|base64|hex", "Output format of the values; json prints the node's response."),
         completion: .list(OutputChoice.allValueStrings))
-    private var choice: OutputChoice = OutputChoice(format: .text)
+    private var choice = OutputChoice(format: .text)
 
     private var output: OutputFormat { choice.format }
 

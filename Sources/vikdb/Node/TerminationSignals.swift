@@ -7,7 +7,7 @@ import VikDB
 /// Create it on the main thread before any other thread starts, so that all threads inherit the signal mask. Call
 /// ``wait(whenHungUp:)`` and ``restoreDefaults()`` on the main thread; ``end()`` is safe on any thread.
 struct TerminationSignals: Sendable {
-    private static let stopSignals: SignalSet = SignalSet([SIGTERM, SIGINT])
+    private static let stopSignals = SignalSet([SIGTERM, SIGINT])
     private static let awaitedSignals: SignalSet = SignalSet([SIGTERM, SIGINT, SIGHUP])
     /// How often the thread that watches a startup step checks whether the step is over.
     private static let pollInterval: TimeAmount = .milliseconds(20)

@@ -130,7 +130,7 @@ private final class SimulatedService: KeyValueService {
     let violations = Mailbox<String>()
     let tokens: any TokenDirectory
     let cutoffs: any HistoryCutoffSource
-    let gatewayMetrics: GatewayMetrics = GatewayMetrics()
+    let gatewayMetrics = GatewayMetrics()
     private let board: StatusBoard
     private let random: Mutex<SplitMix64>
 

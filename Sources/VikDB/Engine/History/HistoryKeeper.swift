@@ -13,7 +13,7 @@ struct HistoryKeeper {
     /// Set after a write has failed for lack of space, until a flush or merge succeeds without history.
     var isPaused = false
     /// No merge of history tables begins before this time.
-    private(set) var retryTime: UnixTime = UnixTime(seconds: 0)
+    private(set) var retryTime = UnixTime(seconds: 0)
     private var failedMerges: Int = 0
     private var merge: HistoryMerge?
     private let storage: TableStorage

@@ -8,7 +8,7 @@ struct HistorySampler {
     private let maxBytes: UInt64
     /// One byte is picked in each stretch of this length, at random, so that no pattern of keys can bias the result.
     private let stretchBytes: UInt64
-    private var random: SplitMix64 = SplitMix64(seed: 0)
+    private var random = SplitMix64(seed: 0)
     private var addedBytes: UInt64 = 0
     private var finishedStretches: UInt64 = 0
     private var pickedByte: UInt64

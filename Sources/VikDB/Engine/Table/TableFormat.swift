@@ -187,7 +187,7 @@ struct TableProperties: Equatable, Sendable {
     /// Estimated bytes that tombstones take up in a file of `fileBytes`, if their keys are as long as the others.
     func tombstoneBytes(of fileBytes: UInt64) -> UInt64 {
         guard tombstones > 0 else { return 0 }
-        let entryCount: Double = Double(entries)
+        let entryCount = Double(entries)
         let overhead: Double = Double(Self.entryBytes) * entryCount
         let bytesWithoutValues: Double = Double(keyBytes) + overhead
         let bytesWithValues: Double = bytesWithoutValues + Double(valueBytes)

@@ -15,7 +15,7 @@ final class HTTPConnection: ChannelDuplexHandler {
     typealias OutboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
 
-    private static let noBody: ByteBuffer = ByteBuffer()
+    private static let noBody = ByteBuffer()
 
     let loop: GatewayLoop
     let decoder: RequestDecoder

@@ -17,7 +17,7 @@ struct ActivePrefetches {
     private static let maxCount: Int = Lane.maxPrefetchJobs / 2 - 2
 
     private let maxCost: Int
-    private var load: WriteLoad = WriteLoad()
+    private var load = WriteLoad()
     private(set) var tickets: [PrefetchTicket] = []
 
     init(maxCost: Int) {

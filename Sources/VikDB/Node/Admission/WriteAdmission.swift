@@ -18,13 +18,13 @@ struct WriteAdmission {
     /// A waiting write's payload is copied if its buffer is this much larger than rounding explains.
     private static let maxSpareBytes: Int = 512
 
-    private var renewals: FairQueue = FairQueue()
+    private var renewals = FairQueue()
     private var reserved = FairQueue()
     private var ordinary = FairQueue()
     var window: WriteWindow
-    private(set) var pace: WritePace = WritePace()
-    private var paceCredit: PaceCredit = PaceCredit()
-    private var deadlineCredit: DeadlineCredit = DeadlineCredit()
+    private(set) var pace = WritePace()
+    private var paceCredit = PaceCredit()
+    private var deadlineCredit = DeadlineCredit()
     private var prefetches: ActivePrefetches
     /// The last arrival tick that was checked for deadlocks. Once is enough, because later writes block no earlier one.
     private var checkedThrough: NodeInstant?

@@ -3,7 +3,7 @@ import VikWire
 /// The leader's work on deadlines: expiring those that are due, and removing stale ones. Both scan on a lane and then
 /// propose an entry, and this type knows when either may take its next step.
 struct ExpirySchedule {
-    var time: Timekeeper = Timekeeper()
+    var time = Timekeeper()
     var cleanup: CleanupSchedule = CleanupSchedule()
     /// Whether a tick has passed, or a scan or its entry has finished, since ``noteStepTaken()``.
     private(set) var isStepDue: Bool = false

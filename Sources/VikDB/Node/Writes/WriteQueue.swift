@@ -28,8 +28,8 @@ struct WriteQueue {
     /// What this leader has proposed and not yet applied, including writes that have timed out.
     private var unapplied: Deque<Group> = []
     private var unappliedLoad = WriteLoad()
-    private var renewals: RenewalBacklog = RenewalBacklog()
-    private var barrier: RevocationBarrier = RevocationBarrier()
+    private var renewals = RenewalBacklog()
+    private var barrier = RevocationBarrier()
 
     var count: Int { admitted.count + proposed.count }
     /// What counts against the ``WriteWindow``.

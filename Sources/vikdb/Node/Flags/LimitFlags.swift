@@ -38,7 +38,7 @@ struct LimitFlags: ParsableArguments {
         number: "max-idempotency-keys", in: 1...1_000_000_000, valueName: "count",
         help: "Maximum idempotency keys remembered. Use the same value on all nodes. Beyond it the oldest keys are "
             + "evicted, unless they are less than 10 minutes old.")
-    var maxIdempotencyKeys: Int = Int(GatewayLimits().idempotencyMemory.maxKeys)
+    var maxIdempotencyKeys = Int(GatewayLimits().idempotencyMemory.maxKeys)
 
     @Option(
         number: "max-connections", in: 1...1_000_000, valueName: "count",

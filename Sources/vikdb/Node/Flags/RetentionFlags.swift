@@ -18,7 +18,7 @@ struct RetentionFlags: ParsableArguments {
         size: "history-max", in: 1 << 20...4 << 30,
         help: "Disk space for earlier versions. When it is full, the oldest are dropped, even if -history would "
             + "keep them.")
-    var historyMax: Int = Int(HistoryOptions().maxBytes)
+    var historyMax = Int(HistoryOptions().maxBytes)
 
     @Option(
         name: .both("watch-history"),

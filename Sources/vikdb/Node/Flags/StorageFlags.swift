@@ -66,18 +66,18 @@ struct StorageFlags: ParsableArguments {
         number: "log-tail-entries", in: 0...1 << 40, valueName: "entries",
         help: "Log entries kept for slow followers. This many recent entries are kept even after they are flushed "
             + "to tables.")
-    var logTailEntries: Int = Int(NodeOptions().logTailEntries)
+    var logTailEntries = Int(NodeOptions().logTailEntries)
 
     @Option(
         size: "log-tail-bytes", in: 0...1 << 40,
         help: "Size limit for -log-tail-entries. The log discards only whole segments.")
-    var logTailBytes: Int = Int(NodeOptions().logTailBytes)
+    var logTailBytes = Int(NodeOptions().logTailBytes)
 
     @Option(
         size: "log-retention-max", in: 0...1 << 50,
         help: "Maximum log bytes kept for responsive followers and archivers. If a follower needs another snapshot "
             + "because the log moved on during the last one, the limit doubles.")
-    var logRetentionMax: Int = Int(NodeOptions().logRetentionMaxBytes)
+    var logRetentionMax = Int(NodeOptions().logRetentionMaxBytes)
 
     @Option(
         size: "snapshot-rate", in: 0...1 << 40,

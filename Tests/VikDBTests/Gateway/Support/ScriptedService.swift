@@ -46,7 +46,7 @@ final class ScriptedService: KeyValueService {
     let registry = TokenRegistry()
     var tokens: any TokenDirectory { registry }
     let cutoffs: any HistoryCutoffSource = HistoryCutoffRegistry()
-    let gatewayMetrics: GatewayMetrics = GatewayMetrics()
+    let gatewayMetrics = GatewayMetrics()
 
     init() {
         state = Mutex(State(status: Self.leader))

@@ -4,7 +4,7 @@ import VikWire
 /// `GET /cluster/log`.
 struct LogPageHandler: RequestHandler {
     private var after: LogIndex?
-    private var parameters: ReadParameters = ReadParameters()
+    private var parameters = ReadParameters()
 
     init(query: Span<UInt8>) throws(HTTPFailure) {
         var names = QueryParameters(["after"] + ReadParameters.names)

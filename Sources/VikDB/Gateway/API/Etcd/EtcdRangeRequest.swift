@@ -74,8 +74,8 @@ struct EtcdRangeRequest {
     private(set) var isSerializable = false
     private(set) var isKeysOnly = false
     private(set) var isCountOnly = false
-    private var modified: RevisionBounds = RevisionBounds()
-    private var created: RevisionBounds = RevisionBounds()
+    private var modified = RevisionBounds()
+    private var created = RevisionBounds()
 
     init(from reader: inout ProtoJSONReader) throws(HTTPFailure) {
         try reader.object { name, reader throws(HTTPFailure) in

@@ -18,7 +18,7 @@ struct EtcdWatchEncoder: ChangeEncoder {
     /// The watch that the next message is for.
     var watchID: Int64 = 0
     var writesPrevious = false
-    private var json: JSONWriter = JSONWriter()
+    private var json = JSONWriter()
 
     var bytes: ByteBuffer { json.bytes }
 

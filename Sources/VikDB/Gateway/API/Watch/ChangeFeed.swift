@@ -55,7 +55,7 @@ final class ChangeFeed {
 
     /// By connection slot.
     var subscriptions: [Subscription?] = []
-    var pollDeadlines: SlotTimers = SlotTimers()
+    var pollDeadlines = SlotTimers()
     var watcherQuota: Quota<Int>
     var index = FilterIndex<Subscription>()
     var memory: WatchMemory
@@ -69,7 +69,7 @@ final class ChangeFeed {
     var previousValues = ListingReader<Subscription>()
     /// As of its last reply.
     var node = ServingNode()
-    var confirmation: FeedConfirmation = FeedConfirmation()
+    var confirmation = FeedConfirmation()
 
     init(eventLoop: any EventLoop, service: any KeyValueService, _ options: GatewayOptions) {
         self.eventLoop = eventLoop

@@ -40,7 +40,7 @@ extension ChangeEncoder {
 struct WatchEncoder: ChangeEncoder {
     private let format: WatchFormat
     private let cluster: UInt64
-    private var json: JSONWriter = JSONWriter()
+    private var json = JSONWriter()
 
     var bytes: ByteBuffer { json.bytes }
 

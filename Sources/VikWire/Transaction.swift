@@ -121,6 +121,12 @@ package enum Counter {
         return Int64(String(decoding: bytes, as: UTF8.self))
     }
 
+    /// A missing key counts as 0. Nil if the value is not a number.
+    package static func value(of stored: StoredValue?) -> Int64? {
+        guard let stored else { return 0 }
+        return number(stored.bytes)
+    }
+
     package static func bytes(_ number: Int64) -> [UInt8] { Array(String(number).utf8) }
 }
 

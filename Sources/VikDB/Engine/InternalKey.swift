@@ -160,13 +160,6 @@ extension InternalKey {
     }
 }
 
-extension [UInt8] {
-    /// Compares in byte order, as used for user keys and values.
-    func precedes(_ other: [UInt8]) -> Bool {
-        withUnsafeBytes { left in other.withUnsafeBytes { InternalKey.compareUserKeys(left, $0) < 0 } }
-    }
-}
-
 /// An internal key to search for. It sorts before every version of its key that is visible at a log index, and after
 /// the later ones. Owns its bytes for the duration of one search.
 package struct SearchKey: ~Copyable {

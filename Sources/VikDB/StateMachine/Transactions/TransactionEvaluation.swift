@@ -93,7 +93,7 @@ struct TransactionEvaluation {
                 }
             case .increment(let key, let amount, let ttl):
                 let before = try find(key, bytes: Counter.maxBytes + 1)
-                guard let number = Self.counterValue(of: before) else {
+                guard let number = Counter.value(of: before) else {
                     return reject(Decision(.notANumber, found: before?.version ?? 0))
                 }
                 let (sum, overflows) = number.addingReportingOverflow(amount)
@@ -122,12 +122,6 @@ struct TransactionEvaluation {
         }
         for read in pendingReads { try appendResult(of: read, along) }
         return decision
-    }
-
-    /// The number in a counter: 0 for a missing key, and nil if the value is not a number.
-    static func counterValue(of stored: StoredValue?) -> Int64? {
-        guard let stored else { return 0 }
-        return Counter.number(stored.bytes)
     }
 
     /// - Returns: why the key cannot have this lifetime, if so.

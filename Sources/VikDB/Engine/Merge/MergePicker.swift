@@ -186,15 +186,3 @@ package struct FinishedMerge: Sendable {
     package let tables: Int
     package let writtenBytes: UInt64
 }
-
-/// Why tables are merged.
-package enum MergeCause: String, CaseIterable, Sendable {
-    /// The level is full.
-    case size
-    /// Tombstones hide much of what lies below them, or no longer hide anything.
-    case tombstones
-    /// The disk is nearly full.
-    case space
-    /// An operator asked for it.
-    case request
-}

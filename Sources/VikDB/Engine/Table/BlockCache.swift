@@ -76,15 +76,6 @@ package final class BlockCache: Sendable {
     }
 }
 
-package struct BlockCacheUsage: Equatable, Sendable {
-    package var bytes = 0
-    /// The number of lookups since startup that did and did not find a block.
-    package var hits: UInt64 = 0
-    package var misses: UInt64 = 0
-
-    package init() {}
-}
-
 /// One shard: a ring of slots swept by the clock hand, indexed by a chained hash table.
 ///
 /// This avoids `Dictionary`, whose keyed hash took a tenth of the time of a read.

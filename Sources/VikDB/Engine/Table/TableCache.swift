@@ -95,14 +95,3 @@ final class TableCache: Sendable {
         return slot.reader.withLock { $0.take()! }
     }
 }
-
-package struct TableCacheUsage: Equatable, Sendable {
-    /// Open tables, and the memory of all filters and indexes in bytes.
-    package var tables = 0
-    package var bytes = 0
-
-    package init(tables: Int = 0, bytes: Int = 0) {
-        self.tables = tables
-        self.bytes = bytes
-    }
-}

@@ -20,10 +20,10 @@ final class Identity: Sendable {
     let name: String?
     /// Which of the token's secrets was sent, and the record of its use. The root token has no record.
     let secretPosition: Int
-    let usage: SecretUsage?
+    let usage: TokenUsage.Secret?
 
     fileprivate init(
-        _ kind: Kind, name: String? = nil, token: Token? = nil, secretPosition: Int = 0, usage: SecretUsage? = nil
+        _ kind: Kind, name: String? = nil, token: Token? = nil, secretPosition: Int = 0, usage: TokenUsage.Secret? = nil
     ) {
         self.secretPosition = secretPosition
         self.usage = usage

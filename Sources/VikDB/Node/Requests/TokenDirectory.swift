@@ -2,7 +2,7 @@ import VikWire
 
 /// A node's newest applied tokens. They are never older than the result of any read. Thread-safe.
 ///
-/// This is the read-only part of ``TokenRegistry``, for the gateway, which may not use the state machine's types.
+/// This is the read-only part of the state machine's `TokenRegistry`.
 package protocol TokenDirectory: AnyObject, Sendable {
     /// The version of ``policy``, cheap enough to read for every request.
     var version: LogIndex { get }
@@ -13,12 +13,6 @@ package protocol TokenDirectory: AnyObject, Sendable {
     func token(named name: String) -> Token?
     func name(of id: TokenID) -> String?
 }
-
-/// For the gateway, which names none of the state machine's types.
-typealias SecretUsage = TokenUsage.Secret
-typealias UsageReport = TokenUsageReport
-
-extension TokenRegistry: TokenDirectory {}
 
 /// The ways in which a request can fail the check of its token.
 package enum AuthFailure: String, CaseIterable, Sendable {

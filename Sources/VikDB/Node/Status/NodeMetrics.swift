@@ -85,23 +85,6 @@ package struct NodeMetrics: Sendable, Equatable {
 
     package init() {}
 
-    /// Copies the engine's statistics.
-    mutating func note(_ engine: EngineStatistics) {
-        tables = engine.levels.map(\.tables)
-        tableBytes = engine.levels.map(\.bytes)
-        tableEntries = engine.levels.map(\.entries)
-        tableTombstones = engine.levels.map(\.tombstones)
-        historyTables = engine.historyTables
-        historyBytes = engine.historyBytes
-        isSweeping = engine.isSweeping
-        sealedMemtables = engine.sealedMemtables
-        blockCache = engine.blockCache
-        openTables = engine.openTables
-        work = engine.counters
-        idempotencyKeys = engine.idempotencyKeys
-        idempotencyKeyAge = engine.idempotencyKeyAge
-    }
-
     /// The number of finished merges for each cause.
     package var mergesByCause: [(cause: String, count: UInt64)] {
         MergeCause.allCases.map { ($0.rawValue, work.mergesByCause[$0] ?? 0) }

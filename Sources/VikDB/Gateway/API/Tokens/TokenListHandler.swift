@@ -7,7 +7,7 @@ struct TokenListHandler: RequestHandler {
 
     /// What the members have reported so far.
     private struct Usage {
-        var report: UsageReport
+        var report: TokenUsageReport
         var remaining: [String]
         var unreachable: [String] = []
     }

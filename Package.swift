@@ -43,6 +43,21 @@ let atomics: Target.Dependency = .product(name: "Atomics", package: "swift-atomi
 let arguments: Target.Dependency = .product(name: "ArgumentParser", package: "swift-argument-parser")
 let histogram: Target.Dependency = .product(name: "Histogram", package: "hdrhistogram-swift")
 
+/// A module of the node. It may import the layers that it is on, the other dependencies, VikWire and NIOCore.
+func layer(_ folder: String, on lower: [String], with others: [Target.Dependency]) -> Target {
+    let dependencies = lower.map { Target.Dependency.target(name: "Vik" + $0) } + others + ["VikWire", nioCore]
+    return .target(
+        name: "Vik" + folder, dependencies: dependencies, path: "Sources/VikDB/" + folder, swiftSettings: strict)
+}
+
+let layers: [Target.Dependency] = [
+    "VikPlatform", "VikRaft", "VikStorage", "VikService", "VikNode", "VikRecovery", "VikNetwork", "VikTransport",
+    "VikGateway",
+]
+/// What `import VikDB` brings. SwiftPM recompiles a target only if a direct dependency changes, but the layout of its
+/// types in memory also depends on the indirect ones.
+let node: [Target.Dependency] = layers + ["VikDB", "VikWire"]
+
 let package = Package(
     name: "VikDB",
     platforms: [.macOS(.v15), .iOS(.v18), .tvOS(.v18), .watchOS(.v11), .visionOS(.v2)],
@@ -67,59 +82,62 @@ let package = Package(
         .systemLibrary(name: "CVikLinux"),
         .target(name: "CVikDocuments", exclude: ["ui"]),
         .target(name: "VikWire", dependencies: ["CVikZlib", "CVikDeflate", nioCore], swiftSettings: strict),
+
+        // The node, from the bottom up. docs/architecture.md says what each layer does.
+        layer("Platform", on: [], with: ["CVikLinux", deque]),
+        layer("Raft", on: ["Platform"], with: [deque]),
+        layer("Storage", on: ["Platform"], with: ["CVikLinux", atomics]),
+        layer("Service", on: ["Platform"], with: []),
+        layer("Node", on: ["Platform", "Raft", "Storage", "Service"], with: [logging, deque, heap]),
+        layer("Recovery", on: ["Platform", "Raft", "Storage", "Service", "Node"], with: []),
+        layer("Network", on: ["Platform"], with: ["CVikOpenSSL", nioTLS, nioSSL, logging]),
+        layer("Transport", on: ["Platform", "Network"], with: [nioPosix, logging]),
+        layer(
+            "Gateway", on: ["Platform", "Service", "Network"], with: ["CVikDocuments", nioPosix, nioHTTP1, logging]),
         .target(
-            name: "VikDB",
-            dependencies: [
-                "CVikDocuments", "CVikLinux", "CVikOpenSSL", "VikWire", nioCore, nioPosix, nioTLS, nioSSL, nioHTTP1,
-                logging, deque, heap, atomics,
-            ],
-            swiftSettings: strict),
+            name: "VikDB", dependencies: layers + ["VikWire", nioCore, nioPosix, logging],
+            path: "Sources/VikDB/Server", swiftSettings: strict),
+
         .target(
             name: "VikClient", dependencies: [nioCore, nioPosix, nioSSL, nioHTTP1, logging],
             // In other packages it meets newer dependencies, which may deprecate or move what it uses.
             swiftSettings: language + (isPinned ? warnings : [])),
         .target(
-            name: "VikCommandLine", dependencies: ["VikClient", "VikDB", "VikWire", nioPosix, arguments],
+            name: "VikCommandLine", dependencies: node + ["VikClient", nioPosix, arguments],
             swiftSettings: strict),
         .executableTarget(
             name: "VikDBMain",
-            dependencies: [
-                "CVikLinux", "VikClient", "VikCommandLine", "VikDB", "VikWire", nioCore, nioPosix, logging, arguments,
-            ],
+            dependencies: node + ["CVikLinux", "VikClient", "VikCommandLine", nioCore, nioPosix, logging, arguments],
             path: "Sources/vikdb", swiftSettings: strict),
         .executableTarget(
             name: "VikBench",
-            dependencies: [
-                "VikClient", "VikCommandLine", "VikDB", "VikWire", nioCore, nioPosix, nioSSL, nioHTTP1, logging,
-                arguments, histogram,
+            dependencies: node + [
+                "VikClient", "VikCommandLine", nioCore, nioPosix, nioSSL, nioHTTP1, logging, arguments, histogram,
             ],
             path: "Sources/vikbench", swiftSettings: strict),
         .target(
-            name: "VikTestSupport", dependencies: ["VikDB", "VikWire", nioCore],
+            name: "VikTestSupport", dependencies: node + [nioCore],
             path: "Tests/VikTestSupport", swiftSettings: testLibraries),
         .target(
-            name: "VikSimulator", dependencies: ["VikDB", "VikWire", "VikTestSupport", nioCore, nioEmbedded, logging],
+            name: "VikSimulator", dependencies: node + ["VikTestSupport", nioCore, nioEmbedded, logging],
             path: "Tests/VikSimulator", swiftSettings: testLibraries),
-        // SwiftPM recompiles a target only if a direct dependency changes, but the simulator's layout in memory also
-        // depends on VikDB and VikWire.
         .executableTarget(
-            name: "VikSoak", dependencies: ["VikDB", "VikWire", "VikSimulator", "VikTestSupport", arguments],
+            name: "VikSoak", dependencies: node + ["VikSimulator", "VikTestSupport", arguments],
             path: "Tests/VikSoak",
             swiftSettings: strict),
         .executableTarget(name: "VikLint", path: "Tests/VikLint", swiftSettings: strict),
         .testTarget(
-            name: "VikWireTests", dependencies: ["CVikZlib", "VikDB", "VikWire", "VikTestSupport", nioCore],
+            name: "VikWireTests", dependencies: node + ["CVikZlib", "VikTestSupport", nioCore],
             swiftSettings: tests),
         .testTarget(
-            name: "RaftTests", dependencies: ["VikDB", "VikWire", "VikTestSupport", nioCore], exclude: ["Scripts"],
+            name: "RaftTests", dependencies: node + ["VikTestSupport", nioCore], exclude: ["Scripts"],
             swiftSettings: tests),
         .testTarget(
-            name: "StoreTests", dependencies: ["VikDB", "VikWire", "VikTestSupport", nioCore], swiftSettings: tests),
+            name: "StoreTests", dependencies: node + ["VikTestSupport", nioCore], swiftSettings: tests),
         .testTarget(
             name: "VikDBTests",
-            dependencies: [
-                "VikDB", "VikLint", "VikWire", "VikTestSupport", nioCore, nioPosix, nioEmbedded, nioSSL, nioHTTP1,
-                logging,
+            dependencies: node + [
+                "VikLint", "VikTestSupport", nioCore, nioPosix, nioEmbedded, nioSSL, nioHTTP1, logging,
             ],
             swiftSettings: tests),
         .testTarget(
@@ -129,7 +147,7 @@ let package = Package(
         .testTarget(name: "VikBenchTests", dependencies: ["VikBench", nioCore], swiftSettings: tests),
         .testTarget(
             name: "SimulationTests",
-            dependencies: ["VikDB", "VikWire", "VikSimulator", "VikTestSupport", nioCore, logging], swiftSettings: tests
+            dependencies: node + ["VikSimulator", "VikTestSupport", nioCore, logging], swiftSettings: tests
         ),
         .testTarget(
             name: "ProcessTests", dependencies: ["VikClient", "VikTestSupport", "VikWire", nioCore, nioPosix],

@@ -22,6 +22,15 @@ mkdir -p "$symbols"
 # docc must be that of the compiler.
 PATH="$(dirname "$(readlink -f "$(command -v "$swift")")"):$PATH"
 
+# The node's layers are documented as one module, so that their comments can link to each other.
+mkdir -p "$build/VikDB"
+for folder in Sources/VikDB/*/; do
+    module=Vik$(basename "$folder")
+    [ -f "$symbols/$module.symbols.json" ] || continue
+    sed "s/\"module\":{\"name\":\"$module\"/\"module\":{\"name\":\"VikDB\"/" "$symbols/$module.symbols.json" \
+        >"$build/VikDB/$module.symbols.json"
+done
+
 # Renders one module. Types of the modules given by `--dependency` become links.
 render() {
     local module=$1

@@ -9,19 +9,7 @@ struct LayeringTests {
 
     // MARK: Layers
 
-    private let layers = LayerRules([
-        Layer("Engine", imports: ["Glibc"]),
-        Layer("Node", imports: [], uses: ["Engine"], avoids: ["Manifest"]),
-        Layer("Gateway", imports: [], uses: ["Node"], usesEventLoops: true),
-    ])
-
-    /// Sources that use every permitted dependency.
-    private let sources = [
-        source("Engine/Engine.swift", "import Glibc\nstruct Engine {}"),
-        source("Engine/Tables/Manifest.swift", "struct Manifest {}"),
-        source("Node/Node.swift", "struct Node { let engine: Engine }"),
-        source("Gateway/Gateway.swift", "struct Gateway { let node: Node }"),
-    ]
+    private let layers = LayerRules(forbidding: ["Raft": ["Glibc", "EventLoop"]])
 
     private static func source(_ path: String, _ text: String) -> SwiftSource {
         SwiftSource(RepositoryFile(path: "Sources/VikDB/" + path, text: text))
@@ -29,52 +17,31 @@ struct LayeringTests {
 
     private func messages(_ findings: [Finding]) -> [String] { findings.map(\.message).sorted() }
 
-    @Test func permittedDependenciesProduceNoFindings() {
-        #expect(layers.findings(in: sources) == [])
+    @Test func limitOfOneLayerDoesNotApplyToAnother() {
+        #expect(layers.findings(in: [Self.source("Gateway/Route.swift", "import Glibc\nlet loop: EventLoop")]) == [])
     }
 
     @Test(arguments: [
-        ("Engine/Tables/Table.swift", "let node: Node?", "Engine may not use Node, which is Node's"),
-        ("Engine/Tables/Table.swift", "import NIOPosix", "Engine may not import NIOPosix"),
-        ("Engine/Tables/Table.swift", "let loop: any EventLoop", "Engine may not use EventLoop"),
-        ("Gateway/Route.swift", #"let text = "\(Engine.name)""#, "Gateway may not use Engine, which is Engine's"),
-        ("Node/Start/Start.swift", "let manifest: Manifest", "Node may not use Manifest"),
-        ("Extras/Extra.swift", "", "Extras is no layer: add it to Tests/VikLint/LayerRules.swift"),
+        ("Raft/Core.swift", "import Glibc", "Raft may not use Glibc"),
+        ("Raft/Log/Log.swift", "let loop: any EventLoop", "Raft may not use EventLoop"),
+        ("Raft/Core.swift", #"let text = "\(EventLoop.self)""#, "Raft may not use EventLoop"),
+        ("Gateway/Route.swift", "import Foundation", "Gateway may not use Foundation"),
     ])
     func forbiddenDependencyIsReported(path: String, text: String, message: String) {
-        let findings = layers.findings(in: sources + [Self.source(path, "struct Added {}\n" + text)])
+        let findings = layers.findings(in: [Self.source(path, text)])
         #expect(messages(findings) == [message])
         #expect(findings.first?.path == "Sources/VikDB/" + path)
     }
 
     @Test func commentsAndStringLiteralsAreNotDependencies() {
         let text = """
-            /// As a Node has it.
-            let text = "Node" + #"Node \\(Node) "Node"# // Node
+            /// As an EventLoop has it.
+            let text = "EventLoop" + #"EventLoop \\(EventLoop) "EventLoop"# // EventLoop
             let more = \"\"\"
-                Node
+                EventLoop
                 \"\"\"
             """
-        #expect(layers.findings(in: sources + [Self.source("Engine/Text.swift", text)]) == [])
-    }
-
-    @Test func unusedLayerRuleIsReported() {
-        #expect(
-            messages(layers.findings(in: Array(sources.dropFirst()))) == [
-                "Engine may import Glibc, and does not", "Node may use Engine, and does not",
-            ])
-        #expect(
-            messages(layers.findings(in: [sources[0]] + sources.dropFirst(2))) == [
-                "Node avoids Manifest, which is in none of the layers that it uses"
-            ])
-    }
-
-    @Test func cycleBetweenLayersIsReported() {
-        let layers = LayerRules([
-            Layer("Engine", imports: [], uses: ["Gateway"]), Layer("Node", imports: [], uses: ["Engine"]),
-            Layer("Gateway", imports: [], uses: ["Node"]),
-        ])
-        #expect(layers.findings(in: []).count { $0.message.hasSuffix("uses layers that use it") } == 3)
+        #expect(layers.findings(in: [Self.source("Raft/Text.swift", text)]) == [])
     }
 
     // MARK: Files

@@ -75,3 +75,13 @@ package struct CircleRules {
         }
     }
 }
+
+/// The nodes of a graph that are reachable from `start`; includes `start` only if it is in a cycle.
+private func reachable(from start: String, in edges: [String: Set<String>]) -> Set<String> {
+    var reached: Set<String> = []
+    var open = Array(edges[start] ?? [])
+    while let next = open.popLast() {
+        if reached.insert(next).inserted { open += edges[next] ?? [] }
+    }
+    return reached
+}

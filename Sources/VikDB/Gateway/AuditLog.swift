@@ -1,6 +1,7 @@
 import Glibc
 import Logging
 import NIOCore
+import VikPlatform
 import VikWire
 
 /// The file of `-audit-log`: who changed the cluster, who was rejected, and, with `-audit-writes`, who wrote.
@@ -83,7 +84,7 @@ package final class AuditLog: Sendable {
     package func drain(atMost limit: TimeAmount) -> Bool { writer.drain(atMost: limit) }
 
     /// The total number of dropped lines.
-    var droppedLines: Int { writer.dropped }
+    package var droppedLines: Int { writer.dropped }
 
     func write(_ record: AuditRecord) {
         writer.write(line: record.line(at: WallClock.timestamp))

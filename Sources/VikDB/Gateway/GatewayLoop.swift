@@ -1,5 +1,8 @@
 import Logging
 import NIOCore
+import VikNetwork
+import VikPlatform
+import VikService
 import VikWire
 
 /// The gateway's state on one event loop: connections, request ids and the clock for timeouts. Bound to that loop,

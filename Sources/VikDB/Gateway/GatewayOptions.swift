@@ -1,4 +1,5 @@
 import NIOCore
+import VikService
 import VikWire
 
 /// How the HTTP server treats its connections.

@@ -3,6 +3,9 @@ import Logging
 import NIOCore
 import NIOPosix
 import Synchronization
+import VikNetwork
+import VikPlatform
+import VikService
 import VikWire
 
 package struct GatewayError: Error, Equatable, CustomStringConvertible {

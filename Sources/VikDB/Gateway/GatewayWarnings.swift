@@ -1,5 +1,6 @@
 import Logging
 import NIOCore
+import VikPlatform
 
 /// Logs what an operator should know about the clients of one ``GatewayLoop``. Clients could cause these warnings with
 /// every request, so each is limited.

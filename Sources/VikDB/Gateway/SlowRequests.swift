@@ -1,5 +1,7 @@
 import Logging
 import NIOCore
+import VikPlatform
+import VikService
 
 /// The data that `-slow-request` tracks for a request in progress.
 struct RequestTimer {

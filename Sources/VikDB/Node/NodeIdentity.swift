@@ -1,3 +1,4 @@
+import VikRaft
 import VikWire
 
 /// A node's identity, and the peers it knows before its log names any members. Constant while the node runs.
@@ -28,7 +29,7 @@ package struct NodeIdentity: Sendable {
     }
 
     /// False for a single node, which has no `-node-id`.
-    var isReplicated: Bool { member.address != nil }
+    package var isReplicated: Bool { member.address != nil }
 
     /// Changes that the log does not record yet: the address of a formerly standalone node, and changed addresses.
     func relocations(in configuration: Configuration) -> [Relocation] {

@@ -1,4 +1,7 @@
 import NIOCore
+import VikPlatform
+import VikService
+import VikStorage
 import VikWire
 
 /// Every event that a node's shell reacts to. Large cases are indirect, because each request is copied at the size of

@@ -1,4 +1,6 @@
 import NIOCore
+import VikPlatform
+import VikRaft
 import VikWire
 
 /// Timeouts and limits of a node's shell.

@@ -1,4 +1,8 @@
 import NIOCore
+import VikPlatform
+import VikRaft
+import VikService
+import VikStorage
 import VikWire
 
 /// The leader's side of the cluster's clock: expiry, and the removal of stale records.

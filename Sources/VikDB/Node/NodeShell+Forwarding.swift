@@ -1,3 +1,6 @@
+import VikPlatform
+import VikRaft
+import VikService
 import VikWire
 
 /// Writes that clients send to a follower with `forward=true`. The follower forwards them, and the leader replies.

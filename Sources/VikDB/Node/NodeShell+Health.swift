@@ -1,3 +1,6 @@
+import VikPlatform
+import VikRaft
+import VikStorage
 import VikWire
 
 /// The node's health, and the transfer of leadership when a leader is stalled, slow or out of space (invariant 46).

@@ -1,3 +1,7 @@
+import VikPlatform
+import VikRaft
+import VikService
+import VikStorage
 import VikWire
 
 /// Time labels, and the limits of this node's history.

@@ -1,3 +1,7 @@
+import VikPlatform
+import VikRaft
+import VikService
+import VikStorage
 import VikWire
 
 /// Membership: operators' requests, what other members announce, and nodes that ask to join.
@@ -224,7 +228,7 @@ extension NodeShell {
     var logTellsMembers: Bool { core.storeState == .entries && core.configuration != nil }
 
     /// The peers to dial, without provisional ones.
-    var knownPeers: [Member] {
+    package var knownPeers: [Member] {
         logTellsMembers
             ? identity.addressChanges.applied(to: core.peers, besides: identity.member.address) : identity.firstPeers
     }

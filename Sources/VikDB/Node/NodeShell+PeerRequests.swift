@@ -1,3 +1,7 @@
+import VikPlatform
+import VikRaft
+import VikService
+import VikStorage
 import VikWire
 
 /// Relays client requests to another member, when the client cannot reach that member or has contacted the wrong one.

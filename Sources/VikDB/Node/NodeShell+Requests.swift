@@ -1,3 +1,4 @@
+import VikService
 import VikWire
 
 /// Routes reads and backups to the parts that serve them, and replies to everything at a stop. Every request gets

@@ -1,3 +1,7 @@
+import VikPlatform
+import VikRaft
+import VikService
+import VikStorage
 import VikWire
 
 /// Maintenance of the log and the engine, and handling of a full disk.

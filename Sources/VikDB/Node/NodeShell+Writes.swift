@@ -1,4 +1,8 @@
 import NIOCore
+import VikPlatform
+import VikRaft
+import VikService
+import VikStorage
 import VikWire
 
 /// The path of a write through the shell: admission, proposal and application.

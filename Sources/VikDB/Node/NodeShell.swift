@@ -1,5 +1,9 @@
 import Logging
 import NIOCore
+import VikPlatform
+import VikRaft
+import VikService
+import VikStorage
 import VikWire
 
 /// Runs one node: feeds inputs to ``RaftCore``, carries out its ``Ready``, applies committed entries and answers

@@ -1,3 +1,5 @@
+import VikService
+
 /// Collects the replies of one loop iteration, so that each sink is woken only once.
 struct ReplyBatch {
     private var writes = PendingReplies<WriteOutcome>()

@@ -42,7 +42,7 @@ package enum MonotonicClock {
     package static var now: MonotonicInstant { read(CLOCK_MONOTONIC) }
 
     /// A reading of another clock, which also runs while the machine is suspended.
-    static var nowIncludingSuspension: MonotonicInstant { read(CLOCK_BOOTTIME) }
+    package static var nowIncludingSuspension: MonotonicInstant { read(CLOCK_BOOTTIME) }
 
     private static func read(_ clock: clockid_t) -> MonotonicInstant {
         var time = timespec()

@@ -4,7 +4,7 @@ import Glibc
 /// that the service, which runs as that user, cannot open.
 ///
 /// Failures are ignored: root may lack the capability, as in a container or on NFS, and can then still use its files.
-enum DirectoryOwner {
+package enum DirectoryOwner {
     /// - Parameters:
     ///   - descriptor: a file or directory that this process has just created.
     ///   - path: its name.
@@ -40,7 +40,7 @@ enum DirectoryOwner {
     }
 
     /// Creates an empty private file for the directory's owner, unless it exists or this process is not root's.
-    static func reserve(_ path: String) {
+    package static func reserve(_ path: String) {
         guard geteuid() == 0 else { return }
         let descriptor = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
         guard descriptor >= 0 else { return }

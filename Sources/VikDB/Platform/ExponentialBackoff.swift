@@ -9,7 +9,7 @@ package struct ExponentialBackoff: Sendable {
     private var random: SplitMix64?
     private var failures: Int = 0
     /// The end of the pause that ``fail(at:)`` began.
-    private(set) var until: Duration = .zero
+    package private(set) var until: Duration = .zero
 
     /// - Parameter jitterSeed: shortens each pause by up to half, so that nodes that failed together do not retry
     ///   together. The same seed gives the same pauses.
@@ -47,11 +47,11 @@ package struct ExponentialBackoff: Sendable {
     }
 
     /// Begins the next pause, for a caller that polls ``allowsAttempt(at:)`` instead of setting a timer.
-    mutating func fail(at now: Duration) {
+    package mutating func fail(at now: Duration) {
         until = now + nextPause()
     }
 
-    func allowsAttempt(at now: Duration) -> Bool { now >= until }
+    package func allowsAttempt(at now: Duration) -> Bool { now >= until }
 
     /// After a success.
     package mutating func reset() {

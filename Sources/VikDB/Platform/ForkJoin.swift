@@ -1,6 +1,6 @@
 /// Spreads one job of a lane over several threads. They inherit its priority and signal mask, and their file operations
 /// count as its progress.
-enum ForkJoin {
+package enum ForkJoin {
     private final class Branch {
         private let work: () throws(StorageError) -> Void
         private let progress: JobProgress = JobProgress.current ?? JobProgress()
@@ -23,7 +23,7 @@ enum ForkJoin {
     ///
     /// - Parameter items: each is lent to one thread, so they must share no unsynchronized state.
     /// - Returns: the errors of the calls that failed.
-    static func run<Item: AnyObject>(
+    package static func run<Item: AnyObject>(
         _ items: [Item], onThreads: Bool, _ body: @escaping @Sendable (Item) throws(StorageError) -> Void
     ) -> [StorageError] {
         let branches = items.map { item in Branch { () throws(StorageError) in try body(item) } }

@@ -65,7 +65,7 @@ final class Monitor: @unchecked Sendable {
 }
 
 /// Stops the process if a pthread call failed, which means that it was misused.
-func check(_ code: Int32, _ call: StaticString) {
+package func check(_ code: Int32, _ call: StaticString) {
     precondition(code == 0, "\(call): \(errorText(code))")
 }
 

@@ -27,11 +27,11 @@ package enum StorageError: Error, Equatable, Sendable, CustomStringConvertible {
     }
 
     /// This error, with `.full` converted to `.io` so that the caller does not retry.
-    var asFinal: StorageError {
+    package var asFinal: StorageError {
         if case .full(let path) = self { .io(operation: "write", path: path, code: ENOSPC) } else { self }
     }
 
-    var path: String {
+    package var path: String {
         switch self {
         case .io(_, let path, _), .full(let path), .locked(let path), .corrupt(let path, _, _),
             .incompatible(let path, _), .rolledBack(let path, _):
@@ -40,7 +40,7 @@ package enum StorageError: Error, Equatable, Sendable, CustomStringConvertible {
     }
 
     /// Whether the file was read and found wrong. Any other error may pass.
-    var isDamage: Bool {
+    package var isDamage: Bool {
         switch self {
         case .corrupt, .incompatible: true
         case .io, .full, .locked, .rolledBack: false
@@ -53,12 +53,12 @@ package enum StorageError: Error, Equatable, Sendable, CustomStringConvertible {
     }
 
     /// Whether the path leads nowhere, as opposed to somewhere that cannot be read right now.
-    var isNoSuchPath: Bool {
+    package var isNoSuchPath: Bool {
         if case .io(_, _, let code) = self { code == ENOENT || code == ENOTDIR } else { false }
     }
 
     /// Whether the file system lacks lock support, so that other processes cannot be detected.
-    var isWithoutLocks: Bool {
+    package var isWithoutLocks: Bool {
         if case .io("lock", _, _) = self { true } else { false }
     }
 

@@ -83,7 +83,7 @@ package final class StoreIdentity: Sendable {
 
     /// The names in `directory`, whether store files or not, except those that an empty store may contain. One of
     /// `directories`, or a link to it, may be inside the other.
-    static func contents(
+    package static func contents(
         of directory: String, besides directories: [String], _ fileSystem: any FileSystem
     ) throws(StorageError) -> [String] {
         let paths = directories.map { fileSystem.canonicalPath($0) + "/" }
@@ -98,21 +98,22 @@ package final class StoreIdentity: Sendable {
     /// node has ever run there.
     ///
     /// - Throws: `.locked` if another process uses the directory, or a file system error.
-    static func lock(_ directory: String, _ fileSystem: any FileSystem) throws(StorageError) -> (any FileLock)? {
+    package static func lock(_ directory: String, _ fileSystem: any FileSystem) throws(StorageError) -> (any FileLock)?
+    {
         let path = directory + "/" + lockName
         return fileSystem.exists(path) ? try fileSystem.lock(path, create: false) : nil
     }
 
-    static let fileName = "store-id"
-    static let lockName = "lock"
+    package static let fileName = "store-id"
+    package static let lockName = "lock"
     /// Files that a directory may have and still count as empty, even if it is the root of a volume.
     private static let ownNames = [fileName, fileName + ".tmp", lockName, "lost+found"]
-    static let magic: UInt64 = 0x56_69_6b_44_42_2d_69_64  // "VikDB-id"
+    package static let magic: UInt64 = 0x56_69_6b_44_42_2d_69_64  // "VikDB-id"
     private static let version: UInt32 = 1
     private static let byteCount = 32
 
     /// - Parameter name: a name other than ``fileName`` keeps nodes from starting on the store.
-    static func write(
+    package static func write(
         _ id: StoreID, _ directory: String, as name: String = fileName, _ fileSystem: any FileSystem
     ) throws(StorageError) {
         var bytes = ByteBuffer()
@@ -135,7 +136,7 @@ package final class StoreIdentity: Sendable {
     /// The id in a directory, or nil if there is none.
     ///
     /// - Throws: The same errors as ``read(_:)``.
-    static func stored(
+    package static func stored(
         in directory: String, as name: String = fileName, _ fileSystem: any FileSystem
     ) throws(StorageError) -> StoreID? {
         let path = directory + "/" + name
@@ -144,7 +145,7 @@ package final class StoreIdentity: Sendable {
     }
 
     /// - Throws: `.corrupt` if the file is damaged, `.incompatible` if a newer build wrote it, or a file system error.
-    static func read(_ file: any File) throws(StorageError) -> StoreID {
+    package static func read(_ file: any File) throws(StorageError) -> StoreID {
         let path = file.path
         let bytes = try file.bytes(at: 0, count: byteCount)
         guard

@@ -1,3 +1,4 @@
+import VikPlatform
 import VikWire
 
 /// Holds messages back until what they claim is durable (invariant 1).

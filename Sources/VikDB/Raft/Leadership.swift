@@ -1,3 +1,4 @@
+import VikPlatform
 import VikWire
 
 /// The state that only a leader has (Raft figure 2). It exists only while the node leads.

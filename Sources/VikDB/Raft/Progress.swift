@@ -1,5 +1,6 @@
 import DequeModule
 import NIOCore
+import VikPlatform
 import VikWire
 
 /// What a leader knows about another member's log, and what it sends next.

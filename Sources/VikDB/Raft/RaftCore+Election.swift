@@ -1,3 +1,4 @@
+import VikPlatform
 import VikWire
 
 /// The state that only a candidate has. It exists during an election, and during the pre-vote that precedes it.

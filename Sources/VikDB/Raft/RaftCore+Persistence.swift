@@ -1,3 +1,4 @@
+import VikPlatform
 import VikWire
 
 /// Persists the log and the hard state, and copes with a disk that is slow or full.

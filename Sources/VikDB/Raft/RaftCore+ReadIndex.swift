@@ -1,3 +1,4 @@
+import VikPlatform
 import VikWire
 
 /// The requests for a read index that this node's shell waits for. A reply confirms its own request and all earlier

@@ -1,4 +1,5 @@
 import NIOCore
+import VikPlatform
 import VikWire
 
 /// Log replication and commitment (Raft §5.3 and §5.4.2). ``Progress`` decides what each member is sent, and when.

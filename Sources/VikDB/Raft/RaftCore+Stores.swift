@@ -1,3 +1,4 @@
+import VikPlatform
 import VikWire
 
 /// Checks the stores that members present, to detect a store that differs from the one on record (invariant 31) or has

@@ -1,4 +1,5 @@
 import NIOCore
+import VikPlatform
 import VikWire
 
 /// Raft (Ongaro and Ousterhout 2014; Ongaro's dissertation for pre-vote §9.6, check-quorum §6.2 and read index §6.4),

@@ -1,3 +1,5 @@
+import VikPlatform
+
 /// Decides when a round of read confirmations may begin although earlier ones are in flight. That affects only speed.
 ///
 /// Between close nodes a round ends within a tick, and waiting for it saves messages, so rounds overlap only once per

@@ -1,4 +1,5 @@
 import DequeModule
+import VikPlatform
 import VikWire
 
 /// The read indexes that a leader confirms with rounds of heartbeats (dissertation §6.4). A round is shared by all

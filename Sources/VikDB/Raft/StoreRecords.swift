@@ -1,3 +1,4 @@
+import VikPlatform
 import VikWire
 
 /// This node's records of the other members' stores. Invariant: at most one record of each kind per member.

@@ -1,3 +1,5 @@
+import VikNetwork
+
 /// The certificates that the node presents to clients and peers.
 struct CertificatesInUse {
     private static let secondsPerDay: Int = 86_400

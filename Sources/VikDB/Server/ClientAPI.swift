@@ -2,6 +2,9 @@ import Glibc
 import Logging
 import NIOCore
 import NIOPosix
+import VikGateway
+import VikPlatform
+import VikService
 import VikWire
 
 /// The listeners of the HTTP API, at `-addr` and `-admin-addr`, and their threads.

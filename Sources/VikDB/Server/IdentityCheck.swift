@@ -1,5 +1,7 @@
 import Logging
 import NIOCore
+import VikNode
+import VikTransport
 import VikWire
 
 /// Asks cluster members for this node's identity when one of them does not know the node, or knows it even though its

@@ -1,6 +1,10 @@
 import Logging
 import NIOCore
 import NIOPosix
+import VikPlatform
+import VikService
+import VikStorage
+import VikTransport
 import VikWire
 
 /// Asks the members at `-join` for this node's member id until one of them knows it. Has its own thread; usable from

@@ -1,6 +1,7 @@
 import NIOCore
 import NIOPosix
 import Synchronization
+import VikNode
 
 /// Passes inputs from any thread to the node's loop. It collects them under a short lock, and wakes the loop once for
 /// each batch.

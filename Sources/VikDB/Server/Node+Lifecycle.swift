@@ -2,6 +2,12 @@ import Glibc
 import Logging
 import NIOCore
 import NIOPosix
+import VikNetwork
+import VikNode
+import VikPlatform
+import VikService
+import VikStorage
+import VikTransport
 import VikWire
 
 /// Start and stop.

@@ -1,6 +1,11 @@
 import Logging
 import NIOCore
 import NIOPosix
+import VikGateway
+import VikNetwork
+import VikNode
+import VikPlatform
+import VikService
 import VikWire
 
 /// A running node: stores, threads, loop, transport and gateway.

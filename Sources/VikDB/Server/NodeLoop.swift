@@ -1,4 +1,9 @@
 import NIOCore
+import VikNode
+import VikPlatform
+import VikRaft
+import VikService
+import VikTransport
 import VikWire
 
 /// Drives a ``NodeShell`` and its transport on one event loop: feeds inputs and ticks to the shell, and calls

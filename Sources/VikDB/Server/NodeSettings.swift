@@ -1,4 +1,10 @@
 import NIOCore
+import VikGateway
+import VikNetwork
+import VikNode
+import VikPlatform
+import VikStorage
+import VikTransport
 import VikWire
 
 /// Everything that a node is started with.

@@ -1,5 +1,7 @@
 import NIOCore
 import NIOPosix
+import VikGateway
+import VikPlatform
 
 /// Waits for the parts of a node to end. Each has a limit, so that a part that hangs does not hold up the stop.
 struct NodeStop {

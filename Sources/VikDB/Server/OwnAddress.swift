@@ -2,6 +2,8 @@ import Dispatch
 import Glibc
 import NIOCore
 import Synchronization
+import VikPlatform
+import VikTransport
 import VikWire
 
 /// Finds this node's own entry in `-cluster` (invariant 12): the one with this replication port whose host can be bound

@@ -1,5 +1,7 @@
 import Logging
 import NIOCore
+import VikNode
+import VikPlatform
 import VikWire
 
 /// A node's identity in its cluster, and the peers it dials until its log names the members. Determined once, at

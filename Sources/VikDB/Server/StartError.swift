@@ -2,6 +2,7 @@ import Glibc
 import Logging
 import NIOCore
 import NIOPosix
+import VikPlatform
 import VikWire
 
 /// Why a node did not start, in one sentence that says what to do.

@@ -1,5 +1,6 @@
 import NIOCore
 import Synchronization
+import VikPlatform
 
 /// The metrics that only a node's gateway can measure. Any thread records and reads them under a short lock.
 package final class GatewayMetrics: Sendable {
@@ -22,22 +23,22 @@ package final class GatewayMetrics: Sendable {
     }
 
     /// Adjusts the number of watchers by `change`.
-    func observeWatchers(_ change: Int) {
+    package func observeWatchers(_ change: Int) {
         state.withLock { $0.watchers += change }
     }
 
     /// Records that a watcher was disconnected because it stopped reading.
-    func observeLostWatcher() {
+    package func observeLostWatcher() {
         state.withLock { $0.lostWatchers += 1 }
     }
 
     /// Counts a request to one of etcd's routes.
-    func observeEtcdRequest() {
+    package func observeEtcdRequest() {
         state.withLock { $0.etcdRequests += 1 }
     }
 
     /// Counts a request that failed the check of its token, and was rejected or only observed.
-    func observe(_ failure: AuthFailure, isRejected: Bool) {
+    package func observe(_ failure: AuthFailure, isRejected: Bool) {
         state.withLock { state in
             if isRejected {
                 state.rejectedRequests[failure, default: 0] += 1
@@ -48,7 +49,7 @@ package final class GatewayMetrics: Sendable {
     }
 
     /// Fills in the fields of `metrics` that the node's loop leaves empty.
-    func copy(into metrics: inout NodeMetrics) {
+    package func copy(into metrics: inout NodeMetrics) {
         state.withLock { state in
             metrics.answerTime = state.answerTime
             metrics.watchers = state.watchers

@@ -1,4 +1,5 @@
 import NIOCore
+import VikPlatform
 import VikWire
 
 /// A node's metrics since it started. The shell updates them on its loop, and publishes a copy once per tick.

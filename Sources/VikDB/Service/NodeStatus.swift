@@ -1,4 +1,5 @@
 import NIOCore
+import VikPlatform
 import VikWire
 
 /// A member, as the status shows it.
@@ -90,6 +91,17 @@ package struct ArchiveStatus: Equatable, Sendable {
         package var age: Duration
         /// How long ago the next one was due; zero if it is not.
         package var overdue: Duration
+
+        package init(age: Duration, overdue: Duration) {
+            self.age = age
+            self.overdue = overdue
+        }
+    }
+
+    package init(index: LogIndex, lag: Duration, fullBackup: FullBackup? = nil) {
+        self.index = index
+        self.lag = lag
+        self.fullBackup = fullBackup
     }
 }
 
@@ -186,5 +198,7 @@ package struct NodeStatus: Sendable, Equatable {
     }
 
     /// See ``clusterFingerprint``.
-    static func fingerprint(of cluster: ClusterID) -> UInt64 { Hash64.fold(cluster.high ^ Hash64.fold(cluster.low)) }
+    package static func fingerprint(of cluster: ClusterID) -> UInt64 {
+        Hash64.fold(cluster.high ^ Hash64.fold(cluster.low))
+    }
 }

@@ -88,7 +88,7 @@ package enum Rejection: Equatable, Sendable {
 
     package static let stoppingReason = "the node is stopping"
     package static let stopping = Rejection.notReady(stoppingReason)
-    static let removed = Rejection.notReady("this node was removed from the cluster")
+    package static let removed = Rejection.notReady("this node was removed from the cluster")
 }
 
 package enum UnknownReason: Equatable, Sendable {

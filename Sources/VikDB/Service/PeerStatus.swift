@@ -1,4 +1,5 @@
 import NIOCore
+import VikPlatform
 import VikWire
 
 /// This node's view of one peer, as the status shows it.
@@ -34,10 +35,10 @@ package struct PeerStatus: Equatable, Sendable {
         incoming = Link(links.incoming, after: earlier?.incoming, at: now)
     }
 
-    var isConnected: Bool { outgoing.isUp && incoming.isUp }
+    package var isConnected: Bool { outgoing.isUp && incoming.isUp }
 
     /// Whether the peer's machine says that nothing listens there, which rules out that the peer runs unnoticed.
-    var isStopped: Bool { !incoming.isUp && outgoing.state.fault == .refused }
+    package var isStopped: Bool { !incoming.isUp && outgoing.state.fault == .refused }
 
     /// Why this node cannot send to the peer, and what to check; nil if it can.
     package var outgoingDiagnosis: String? {

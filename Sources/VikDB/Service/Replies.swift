@@ -51,7 +51,7 @@ package struct Caller<Outcome: Sendable>: Sendable {
     }
 
     /// Whether the client no longer waits for the reply.
-    var hasLeft: Bool {
+    package var hasLeft: Bool {
         guard let abandoned = sink.abandoned else { return false }
         return abandoned.ids.withLock { $0.contains(requestID) }
     }

@@ -1,3 +1,4 @@
+import VikPlatform
 import VikWire
 
 /// A node's newest applied tokens. They are never older than the result of any read. Thread-safe.

@@ -1,9 +1,11 @@
 import Glibc
 import NIOCore
+import VikNetwork
+import VikPlatform
 import VikWire
 
 /// Why a replication connection ended.
-struct CloseReason: Error, Equatable {
+package struct CloseReason: Error, Equatable {
     /// The same text for the same cause, so that repetitions are recognized.
     var cause: String
     /// Details that vary between occurrences.
@@ -106,7 +108,7 @@ extension CloseReason {
 }
 
 extension CloseReason: CustomStringConvertible {
-    var description: String {
+    package var description: String {
         detail.isEmpty ? cause : "\(cause): \(detail)"
     }
 }

@@ -1,4 +1,5 @@
 import NIOCore
+import VikPlatform
 import VikWire
 
 /// Asks one member for this node's member id, on a separate connection (`proto-spec.md`, Joining).

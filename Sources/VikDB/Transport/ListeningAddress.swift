@@ -1,4 +1,5 @@
 import NIOCore
+import VikNetwork
 import VikWire
 
 /// Chooses where a node listens for peers when its own entry in the cluster is a host name.

@@ -2,6 +2,7 @@ import Glibc
 import NIOCore
 import NIOPosix
 import Synchronization
+import VikPlatform
 import VikWire
 
 /// Resolves names off the event loop, with one thread per name and at most one lookup per name at a time. A lookup that

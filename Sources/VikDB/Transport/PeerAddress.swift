@@ -1,6 +1,7 @@
 import Logging
 import NIOCore
 import NIOPosix
+import VikNetwork
 import VikWire
 
 /// The address at which one peer is dialled. Each attempt resolves the name again, because the peer may have moved. If
@@ -115,7 +116,7 @@ package final class PeerAddress {
     // MARK: Looking up
 
     /// Calls `found` once, synchronously if no lookup is needed. On success there is at least one address.
-    func find(_ found: @escaping (Result<[SocketAddress], CloseReason>) -> Void) {
+    package func find(_ found: @escaping (Result<[SocketAddress], CloseReason>) -> Void) {
         guard !isStopped else { return found(.failure(.stopped)) }
         if isLiteral { return found(.success(known)) }
         if case .overdue = lookUp { return found(answer(without: .lookUpTimedOut)) }

@@ -1,4 +1,5 @@
 import NIOCore
+import VikNetwork
 import VikWire
 
 /// One side of the exchange that proves, on an encrypted connection and before anything else, that both sides know the

@@ -1,4 +1,6 @@
 import NIOCore
+import VikNetwork
+import VikPlatform
 import VikWire
 
 /// Receives the events of a ``PeerConnection``.

@@ -1,5 +1,7 @@
 import Logging
 import NIOCore
+import VikNetwork
+import VikPlatform
 import VikWire
 
 /// This node's connection to one peer on one channel. It dials, performs the handshake, queues outgoing messages, and

@@ -1,6 +1,7 @@
 import Logging
 import NIOCore
 import NIOPosix
+import VikNetwork
 import VikWire
 
 /// Accepts connections from peers, replies to their handshakes, and delivers their messages.

@@ -1,6 +1,7 @@
 import Glibc
 import Logging
 import NIOCore
+import VikNetwork
 import VikWire
 
 /// The node's connections to its peers. It dials two to each peer, on which it sends, and accepts two from each, on

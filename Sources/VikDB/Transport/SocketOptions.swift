@@ -1,6 +1,8 @@
 import Glibc
 import NIOCore
 import NIOPosix
+import VikNetwork
+import VikPlatform
 
 /// The options of replication sockets, dialled and accepted: no delay for small messages, and keep-alive probes on idle
 /// connections.
@@ -29,7 +31,7 @@ private let readAllocator = AdaptiveRecvByteBufferAllocator(
 extension ClientBootstrap {
     func replicationOptions(_ options: TransportOptions) -> ClientBootstrap {
         var bootstrap = self
-        for (option, value) in VikDB.replicationOptions(options) {
+        for (option, value) in VikTransport.replicationOptions(options) {
             bootstrap = bootstrap.channelOption(option, value: value)
         }
         if options.credentials != nil { bootstrap = bootstrap.channelOption(.maxMessagesPerRead, value: 1) }
@@ -40,7 +42,7 @@ extension ClientBootstrap {
 extension ServerBootstrap {
     func childReplicationOptions(_ options: TransportOptions) -> ServerBootstrap {
         var bootstrap = childChannelOption(.recvAllocator, value: readAllocator)
-        for (option, value) in VikDB.replicationOptions(options) {
+        for (option, value) in VikTransport.replicationOptions(options) {
             bootstrap = bootstrap.childChannelOption(option, value: value)
         }
         // TLS keeps a buffer large enough for everything read in one burst.

@@ -1,4 +1,6 @@
 import NIOCore
+import VikNetwork
+import VikPlatform
 import VikWire
 
 /// Peers that may connect unencrypted while a cluster migrates to encryption (`-accept-plain-peers`).
@@ -76,7 +78,7 @@ package struct TransportOptions: Sendable {
     }
 
     /// The pauses between attempts to reach one address.
-    func redialBackoff(seed: UInt64) -> ExponentialBackoff {
+    package func redialBackoff(seed: UInt64) -> ExponentialBackoff {
         ExponentialBackoff(first: Duration(minRetryDelay), longest: Duration(maxRetryDelay), jitterSeed: seed)
     }
 }

@@ -1,5 +1,7 @@
 import Logging
 import NIOCore
+import VikPlatform
+import VikService
 import VikWire
 
 /// Counts one event loop's denials, and logs a limited number of them and each use of the root token. Bound to that

@@ -1,3 +1,6 @@
+import VikNetwork
+import VikPlatform
+import VikService
 import VikWire
 
 /// Who sent a request, according to this node's tokens.

@@ -1,3 +1,4 @@
+import VikNetwork
 import VikWire
 
 /// The name and secret in an `Authorization` header.

@@ -1,4 +1,5 @@
 import NIOCore
+import VikPlatform
 import VikWire
 
 /// Appends compact JSON to a buffer, and places the commas, colons and quotes. It allocates nothing but that buffer.

@@ -1,4 +1,5 @@
 import NIOCore
+import VikService
 import VikWire
 
 /// Reads the parameters of a raw query one by one. It holds only its position and the names seen; the query is passed

@@ -1,6 +1,7 @@
 import Glibc
 import NIOCore
 import NIOPosix
+import VikPlatform
 
 /// Detects clients whose machines no longer acknowledge responses.
 ///

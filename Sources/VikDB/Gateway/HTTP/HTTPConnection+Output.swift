@@ -1,4 +1,5 @@
 import NIOCore
+import VikService
 import VikWire
 
 /// A connection's output: turns the node's replies into responses, and writes them.

@@ -1,5 +1,8 @@
 import NIOCore
 import NIOHTTP1
+import VikNetwork
+import VikPlatform
+import VikService
 import VikWire
 
 /// One client connection. It reports events to ``HTTPExchange`` and performs the resulting actions. Bound to its event

@@ -1,3 +1,5 @@
+import VikPlatform
+
 /// The state machine that sequences requests and responses on one client connection. It takes events and returns
 /// actions. It has no access to the channel or the node, and its only clock is the ticks it is given.
 ///

@@ -1,4 +1,5 @@
 import NIOCore
+import VikPlatform
 
 extension HTTPExchange {
     /// Timeouts; see ``GatewayOptions``.

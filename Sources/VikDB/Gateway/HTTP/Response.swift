@@ -25,7 +25,7 @@ package struct ResponseFraming: Equatable, Sendable {
 /// A response under construction. It is sent as one buffer.
 ///
 /// NIOHTTP1's encoder would send a head, a body and an end through the whole pipeline, with an array of header fields.
-struct Response {
+package struct Response {
     var status: HTTPStatus
     var allow: String?
     var location: String?
@@ -41,7 +41,7 @@ struct Response {
     var content = Content.json
     var extent = Extent.whole
     /// The body, as the readable bytes.
-    var body: ByteBuffer
+    package var body: ByteBuffer
 
     /// What the body is.
     enum Content {

@@ -1,4 +1,5 @@
 import Synchronization
+import VikNetwork
 
 /// Allocates places to client connections across all of a node's listeners and event loops. Thread-safe.
 ///

@@ -1,4 +1,5 @@
 import NIOCore
+import VikNetwork
 
 /// Limits how many range pages the node reads concurrently, because each holds megabytes until its response is sent.
 /// Further pages are queued and served round-robin by client address. A page is identified by its request's id.

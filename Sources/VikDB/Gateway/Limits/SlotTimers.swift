@@ -1,3 +1,5 @@
+import VikPlatform
+
 /// A timer for each connection slot. The times lie in one array, so that a tick does not touch the memory of thousands
 /// of idle connections.
 package struct SlotTimers {

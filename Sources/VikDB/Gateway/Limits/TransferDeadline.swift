@@ -1,3 +1,5 @@
+import VikPlatform
+
 /// The slowest a transfer may be.
 package struct TransferRate: Sendable, Equatable {
     /// On average, since the transfer began.

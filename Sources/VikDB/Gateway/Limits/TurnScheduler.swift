@@ -1,4 +1,5 @@
 import NIOCore
+import VikService
 
 /// Divides an event loop's time, so that neither large responses nor pipelining clients keep it from its sockets. What
 /// does not fit waits for the next round. Bound to that loop.

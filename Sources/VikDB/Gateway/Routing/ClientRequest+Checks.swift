@@ -1,4 +1,5 @@
 import NIOCore
+import VikService
 import VikWire
 
 /// Decides whether this node serves a request, before its handler sees the body.

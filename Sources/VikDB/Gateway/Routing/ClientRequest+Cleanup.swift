@@ -1,3 +1,4 @@
+import VikService
 import VikWire
 
 /// Removes what a request must not leave behind, and stops it once its client has left.

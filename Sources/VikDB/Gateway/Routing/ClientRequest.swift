@@ -1,4 +1,5 @@
 import NIOCore
+import VikService
 import VikWire
 
 /// A client request, from its head to its response: the state machine that takes the steps of its ``RequestHandler``

@@ -1,4 +1,5 @@
 import NIOCore
+import VikService
 import VikWire
 
 /// The API that a request speaks. The connection chooses it from the target, before anything can fail, and leaves to it

@@ -1,4 +1,5 @@
 import NIOCore
+import VikNetwork
 import VikWire
 
 /// The `Idempotency-Key` and `Idempotency-Since` headers of a write.

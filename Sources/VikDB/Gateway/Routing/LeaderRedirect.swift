@@ -1,3 +1,4 @@
+import VikService
 import VikWire
 
 /// Redirects writes from other nodes to the leader.

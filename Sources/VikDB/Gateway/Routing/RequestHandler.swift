@@ -1,4 +1,6 @@
 import NIOCore
+import VikPlatform
+import VikService
 import VikWire
 
 /// The logic of one request. A handler is created from the target. Given the body, it returns a ``RequestStep``.

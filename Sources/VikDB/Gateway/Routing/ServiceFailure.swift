@@ -1,3 +1,5 @@
+import VikPlatform
+import VikService
 import VikWire
 
 /// The node's rejections, as clients see them.

@@ -1,4 +1,6 @@
 import NIOCore
+import VikPlatform
+import VikService
 import VikWire
 
 /// Decides when the gateway itself sends a write again, after the leader has changed. Bound to the request's loop.

@@ -1,4 +1,5 @@
 import CVikOpenSSL
+import VikPlatform
 import VikWire
 
 /// A secret shared by the nodes of a cluster (`proto-spec.md`, Authentication). Neither its description nor its mirror

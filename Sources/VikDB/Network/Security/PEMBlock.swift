@@ -1,3 +1,5 @@
+import VikPlatform
+
 /// A block delimited by `-----BEGIN` and `-----END` lines.
 struct PEMBlock {
     /// Such as `CERTIFICATE`.

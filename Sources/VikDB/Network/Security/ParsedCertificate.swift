@@ -1,6 +1,7 @@
 import CVikOpenSSL
 import Glibc
 import NIOCore
+import VikPlatform
 
 /// A certificate decoded by OpenSSL. It is immutable, and therefore thread-safe.
 final class ParsedCertificate: Sendable {

@@ -1,4 +1,5 @@
 import Glibc
+import VikPlatform
 
 /// A file that only its owner, its group and root may read, and only its owner and root may modify.
 package enum PrivateFile {

@@ -1,5 +1,6 @@
 import NIOCore
 import NIOSSL
+import VikPlatform
 
 /// Explains a command's failed TLS handshake: the cause, and the flag that fixes it.
 struct TLSAdvice: Sendable {

@@ -1,4 +1,5 @@
 import Glibc
+import VikPlatform
 import VikWire
 
 /// A file or environment variable that holds one token. Errors never quote its contents.

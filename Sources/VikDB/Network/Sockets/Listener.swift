@@ -2,6 +2,7 @@ import Glibc
 import Logging
 import NIOCore
 import Synchronization
+import VikPlatform
 
 /// A socket that listens until it is closed. Thread-safe.
 ///
@@ -236,7 +237,7 @@ package enum KernelTimeout {
 
 extension SocketAddress {
     /// Whether this is a loopback address: 127.0.0.0/8 or ::1.
-    var isLoopback: Bool {
+    package var isLoopback: Bool {
         guard let host = ipAddress else { return false }
         return host == "::1" || host.hasPrefix("127.") || host.hasPrefix("::ffff:127.")
     }

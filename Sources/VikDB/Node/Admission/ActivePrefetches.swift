@@ -1,3 +1,5 @@
+import VikPlatform
+
 /// Identifies a waiting write whose keys are being read.
 package struct PrefetchTicket: Equatable, Sendable {
     /// Its number in the queue of its class.

@@ -1,4 +1,6 @@
 import NIOCore
+import VikPlatform
+import VikService
 import VikWire
 
 /// A client's write that has not been proposed or forwarded yet.

@@ -1,3 +1,4 @@
+import VikPlatform
 import VikWire
 
 /// What admission knows about expiry. The two hold each other back: admission delays new deadlines while expiry is

@@ -1,5 +1,7 @@
 import DequeModule
 import HeapModule
+import VikPlatform
+import VikStorage
 import VikWire
 
 /// Waiting writes, served by weighted fair queueing (Demers, Keshav and Shenker, 1989): tokens share by cost, and so do

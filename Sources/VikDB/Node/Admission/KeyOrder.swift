@@ -1,4 +1,5 @@
 import NIOCore
+import VikStorage
 import VikWire
 
 /// Keeps waiting writes to the same key in their order of arrival (invariant 45). A write is *blocked* while an earlier

@@ -1,4 +1,6 @@
 import DequeModule
+import VikPlatform
+import VikStorage
 import VikWire
 
 /// The waiting writes that touch each key, so that expiry does not overtake them (invariant 42). Writes are identified

@@ -1,4 +1,8 @@
 import NIOCore
+import VikPlatform
+import VikRaft
+import VikService
+import VikStorage
 import VikWire
 
 /// Decides when each write may go on to the log or to the leader, and rejects those that would wait too long.

@@ -1,4 +1,5 @@
 import NIOCore
+import VikStorage
 import VikWire
 
 /// The work that a write causes, in bytes of a large value that take as long. It is estimated from the request, and

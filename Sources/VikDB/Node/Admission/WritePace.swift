@@ -1,3 +1,6 @@
+import VikPlatform
+import VikStorage
+
 /// Derives the rate of writes that this node can sustain from its background work, so that writes slow down before
 /// they would have to stop.
 ///

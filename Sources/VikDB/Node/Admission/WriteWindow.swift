@@ -1,4 +1,5 @@
 import NIOCore
+import VikPlatform
 
 /// Limits the cost of the writes that are *in flight*: released to the log or to the leader, and not yet applied. No
 /// later write can overtake those, so there should be just enough of them to keep disks and links busy.

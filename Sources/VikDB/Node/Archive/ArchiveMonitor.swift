@@ -1,3 +1,6 @@
+import VikPlatform
+import VikService
+import VikStorage
 import VikWire
 
 /// A search of the log for the oldest write that is not archived.

@@ -1,4 +1,7 @@
 import NIOCore
+import VikPlatform
+import VikService
+import VikStorage
 import VikWire
 
 /// Reads committed entries for an archiver.

@@ -1,3 +1,5 @@
+import VikPlatform
+import VikStorage
 import VikWire
 
 /// Starts the jobs of the background lane, one at a time: flushes, merges and the removal of files.

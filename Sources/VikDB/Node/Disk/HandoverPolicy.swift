@@ -1,3 +1,5 @@
+import VikPlatform
+import VikRaft
 import VikWire
 
 /// Decides when a leader with a ``Weakness`` tries to hand over leadership, and to whom (invariant 46).

@@ -1,3 +1,4 @@
+import VikPlatform
 import VikWire
 
 /// The node's health, which drives its probes, its log, its metrics and who leads (invariant 46). It is *stalled* if a

@@ -1,3 +1,4 @@
+import VikPlatform
 import VikWire
 
 /// Remembers roughly which index a node had a while ago. It goes by ticks, so setting the wall clock has no effect.

@@ -1,4 +1,5 @@
 import Synchronization
+import VikPlatform
 
 /// Knows how long each lane's oldest job has made no progress. A job progresses with each file operation, and a queued
 /// one whenever a job ahead of it does, so a lane that is merely busy never looks hung. Thread-safe.

@@ -1,3 +1,5 @@
+import VikPlatform
+import VikRaft
 import VikWire
 
 /// How well a member could lead, from worst to best.

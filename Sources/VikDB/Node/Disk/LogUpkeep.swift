@@ -1,3 +1,6 @@
+import VikPlatform
+import VikRaft
+import VikStorage
 import VikWire
 
 /// Periodic log maintenance: compacts the log, saves the commit index and measures free space.

@@ -1,3 +1,4 @@
+import VikPlatform
 import VikWire
 
 /// Detects an operation that is pending for too long, and decides when to log that.

@@ -1,3 +1,5 @@
+import VikPlatform
+import VikStorage
 import VikWire
 
 /// Decides when a leader looks for stale records, and has them removed.

@@ -1,3 +1,5 @@
+import VikPlatform
+import VikStorage
 import VikWire
 
 /// The leader's work on deadlines: expiring those that are due, and removing stale ones. Both scan on a lane and then

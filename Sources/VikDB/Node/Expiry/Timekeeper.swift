@@ -1,4 +1,6 @@
 import NIOCore
+import VikPlatform
+import VikStorage
 import VikWire
 
 /// Advances the cluster's clock while this node is the leader, and expires the keys and leases that are due.

@@ -1,3 +1,5 @@
+import VikPlatform
+import VikStorage
 import VikWire
 
 /// A node's share in keeping history: the times that it logs as a leader, and the age of what it keeps.

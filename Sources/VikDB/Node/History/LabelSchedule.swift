@@ -1,4 +1,6 @@
 import NIOCore
+import VikPlatform
+import VikStorage
 import VikWire
 
 /// Decides which time labels a leader logs. It notices that the wall clock was set by comparing it with a steady one.

@@ -1,3 +1,5 @@
+import VikPlatform
+import VikService
 import VikWire
 
 /// Operators' requests in progress. Each waits until a membership change is committed, or until another node leads.

@@ -1,3 +1,6 @@
+import VikPlatform
+import VikRaft
+import VikService
 import VikWire
 
 /// Requests that this node has sent to other members on behalf of its clients: for a member's report, or for a change

@@ -1,3 +1,5 @@
+import VikPlatform
+import VikRaft
 import VikWire
 
 /// Messages about stores that are not on record, or that have lost data.

@@ -1,4 +1,6 @@
 import NIOCore
+import VikPlatform
+import VikStorage
 import VikWire
 
 /// Reads key changes from the log for watchers.

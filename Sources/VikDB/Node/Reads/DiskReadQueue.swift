@@ -1,4 +1,6 @@
 import DequeModule
+import VikPlatform
+import VikService
 import VikWire
 
 /// The reads that wait for the disk, and how many of them it is given at once.

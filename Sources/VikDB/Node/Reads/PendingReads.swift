@@ -1,4 +1,6 @@
 import DequeModule
+import VikPlatform
+import VikService
 import VikWire
 
 /// Reads in progress, in three stages: gathering for the next read index, waiting for that index, and waiting for the

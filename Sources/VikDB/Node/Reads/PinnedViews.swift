@@ -1,4 +1,6 @@
 import Synchronization
+import VikPlatform
+import VikStorage
 import VikWire
 
 /// The engine views that paginated scans and watchers' initial states read their later pages from. Thread-safe.

@@ -1,4 +1,7 @@
 import Synchronization
+import VikPlatform
+import VikService
+import VikStorage
 import VikWire
 
 /// Runs queries whose state is fresh enough, and replies to them. Thread-safe.

@@ -1,3 +1,6 @@
+import VikPlatform
+import VikRaft
+import VikService
 import VikWire
 
 /// Client reads and join requests that are waiting for a read index. Those that arrive while a request is pending share

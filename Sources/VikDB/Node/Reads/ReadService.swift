@@ -1,3 +1,6 @@
+import VikPlatform
+import VikService
+import VikStorage
 import VikWire
 
 /// Serves reads: holds each until the state is fresh enough, runs it on a lane, and keeps the views that later pages

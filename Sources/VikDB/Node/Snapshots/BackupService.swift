@@ -1,4 +1,8 @@
 import NIOCore
+import VikPlatform
+import VikRaft
+import VikService
+import VikStorage
 import VikWire
 
 /// Streams backups to clients. Only one runs at a time, because each pins memtables and tables and reads the entire

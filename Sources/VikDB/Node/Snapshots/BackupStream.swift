@@ -1,5 +1,7 @@
 import NIOCore
 import Synchronization
+import VikPlatform
+import VikStorage
 import VikWire
 
 /// Writes the state at one index as a backup file, part by part: ``BackupHeader``, then the frames of a snapshot. Keeps

@@ -1,3 +1,7 @@
+import VikPlatform
+import VikRaft
+import VikService
+import VikStorage
 import VikWire
 
 /// The snapshots that this leader is sending, one to each member that needs entries which the log no longer holds.

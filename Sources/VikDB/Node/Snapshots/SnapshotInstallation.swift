@@ -1,3 +1,6 @@
+import VikPlatform
+import VikRaft
+import VikStorage
 import VikWire
 
 /// Receives a snapshot and installs it, from the leader's offer until it has replaced the tables and the log:

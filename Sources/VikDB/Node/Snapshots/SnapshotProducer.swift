@@ -1,5 +1,7 @@
 import NIOCore
 import Synchronization
+import VikPlatform
+import VikStorage
 import VikWire
 
 /// Produces the chunks of one snapshot, in two stages: one job at a time reads them in order, and any number of jobs

@@ -1,5 +1,8 @@
 import NIOCore
 import Synchronization
+import VikPlatform
+import VikRaft
+import VikStorage
 import VikWire
 
 /// One snapshot that is being received. Confined to the node's loop. What it has received survives a broken connection,

@@ -1,3 +1,4 @@
+import VikService
 import VikWire
 
 /// The first start of a cluster (invariant 9): which founders have answered, and whether this node may take part.

@@ -1,4 +1,7 @@
 import NIOCore
+import VikPlatform
+import VikRaft
+import VikStorage
 import VikWire
 
 /// A node's log and engine, opened and reconciled. Opening always runs recovery; there is no separate recovery step.
@@ -107,7 +110,7 @@ private func decode(_ payload: ByteBuffer, path: String) throws(StorageError) ->
 /// The tables hold all committed entries up to `flushed`, and each of them was durable in the log first. So the log
 /// must reach that far, and have the same entry there. The one exception is a crash after a snapshot had replaced the
 /// tables and before the log was reset. Any other log has lost acknowledged entries.
-enum StoreAgreement {
+package enum StoreAgreement {
     case logFollowsTheTables
     /// A snapshot was installed, and the log must be reset.
     case tablesReplacedTheLog
@@ -115,7 +118,7 @@ enum StoreAgreement {
     /// - Parameters:
     ///   - flushed: the last entry that the tables hold.
     ///   - installed: the index of the last snapshot that was installed; 0 if there was none.
-    init(
+    package init(
         _ log: RecoveredLog, flushed: FlushedPosition, installed: LogIndex, logDirectory: String,
         tableDirectory: String
     ) throws(StorageError) {

@@ -1,4 +1,7 @@
 import Logging
+import VikPlatform
+import VikRaft
+import VikService
 import VikWire
 
 /// Logs the story of elections: who campaigned, who won, who stepped down, and why. It compares the core's state from

@@ -1,5 +1,7 @@
 import Logging
 import NIOCore
+import VikPlatform
+import VikService
 import VikWire
 
 /// Keeps the transport's last report on the links, and logs what only both directions together show. The transport

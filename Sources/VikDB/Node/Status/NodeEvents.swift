@@ -1,4 +1,8 @@
 import Logging
+import VikPlatform
+import VikRaft
+import VikService
+import VikStorage
 import VikWire
 
 /// Logs the events of the shell, and remembers what was last logged, so that a lasting condition is logged once.

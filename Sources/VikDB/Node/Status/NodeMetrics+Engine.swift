@@ -1,3 +1,6 @@
+import VikService
+import VikStorage
+
 extension NodeMetrics {
     /// Copies the engine's statistics.
     mutating func note(_ engine: EngineStatistics) {

@@ -1,3 +1,4 @@
+import VikRaft
 import VikWire
 
 /// Remembers which violations were logged, so that each cause is logged once for each member.

@@ -1,4 +1,7 @@
 import Synchronization
+import VikPlatform
+import VikRaft
+import VikService
 import VikWire
 
 /// The status, counters and metrics that a node last published. Its loop writes them, and any thread reads a copy under
@@ -19,7 +22,7 @@ package final class StatusBoard: Sendable {
     }
 
     package var status: NodeStatus { state.withLock { $0.status } }
-    var isLeading: Bool { state.withLock { $0.status.role == .leader && !$0.status.isStale } }
+    package var isLeading: Bool { state.withLock { $0.status.role == .leader && !$0.status.isStale } }
     package var counters: NodeCounters { state.withLock { $0.counters } }
     package var metrics: NodeMetrics {
         state.withLock { state in
@@ -35,7 +38,7 @@ package final class StatusBoard: Sendable {
         state.withLock { $0.status.tickedAt = now }
     }
 
-    func update(_ change: (inout NodeStatus) -> Void) {
+    package func update(_ change: (inout NodeStatus) -> Void) {
         state.withLock { change(&$0.status) }
     }
 
@@ -51,7 +54,7 @@ package final class StatusBoard: Sendable {
         }
     }
 
-    func count(_ change: (inout NodeCounters) -> Void) {
+    package func count(_ change: (inout NodeCounters) -> Void) {
         state.withLock { change(&$0.counters) }
     }
 }

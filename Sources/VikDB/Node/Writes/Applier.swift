@@ -1,4 +1,8 @@
 import NIOCore
+import VikPlatform
+import VikRaft
+import VikService
+import VikStorage
 import VikWire
 
 /// Applies committed entries to the engine, and replies to the writes that they came from.

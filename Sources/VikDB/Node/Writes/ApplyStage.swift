@@ -1,3 +1,4 @@
+import VikPlatform
 import VikWire
 
 /// Feeds committed entries to the engine, one run at a time. This is separate from replication, so that a slow engine

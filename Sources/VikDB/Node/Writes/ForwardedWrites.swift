@@ -1,4 +1,7 @@
 import NIOCore
+import VikPlatform
+import VikRaft
+import VikService
 import VikWire
 
 /// Writes that this node has forwarded to the leader, and the reply sinks for writes that other members have forwarded

@@ -1,3 +1,5 @@
+import VikPlatform
+import VikStorage
 import VikWire
 
 /// Reads the keys of writes into the block cache, many at a time. The apply lane reads them one after another, and all

@@ -1,4 +1,6 @@
 import Synchronization
+import VikPlatform
+import VikStorage
 
 /// Spreads lookups over several threads of the prefetch lane. Each job does a few and then queues the next, so that a
 /// long list delays no other for long. Thread-safe.

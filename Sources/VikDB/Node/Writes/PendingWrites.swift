@@ -1,5 +1,7 @@
 import DequeModule
 import NIOCore
+import VikPlatform
+import VikService
 import VikWire
 
 /// This node's proposals that have no reply yet, in log order, which is also the order of their deadlines.

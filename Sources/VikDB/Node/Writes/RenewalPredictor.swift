@@ -1,4 +1,7 @@
 import DequeModule
+import VikPlatform
+import VikRaft
+import VikStorage
 import VikWire
 
 /// Computes the results of a leader's renewals while they are being replicated, so that their replies need not wait for

@@ -1,4 +1,5 @@
 import DequeModule
+import VikPlatform
 import VikWire
 
 /// When the entries of this node's clients became durable locally and when they were committed, with one mark per

@@ -1,5 +1,9 @@
 import DequeModule
 import NIOCore
+import VikPlatform
+import VikRaft
+import VikService
+import VikStorage
 import VikWire
 
 /// The writes of this node's clients, from their release by ``WriteAdmission`` to the response.

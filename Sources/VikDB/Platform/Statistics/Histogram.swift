@@ -8,15 +8,15 @@ package struct Histogram: Sendable, Equatable {
     package private(set) var counts: [UInt64]
     package private(set) var sum: UInt64 = 0
 
-    init(from first: UInt64, buckets: Int) {
+    package init(from first: UInt64, buckets: Int) {
         bounds = (0..<buckets).map { first << UInt64($0) }
         counts = Array(repeating: 0, count: buckets + 1)
     }
 
     /// For times in nanoseconds: from 31 us to 4 s.
-    static var times: Histogram { Histogram(from: 31_250, buckets: 18) }
+    package static var times: Histogram { Histogram(from: 31_250, buckets: 18) }
 
-    mutating func observe(_ value: UInt64, times count: UInt64 = 1) {
+    package mutating func observe(_ value: UInt64, times count: UInt64 = 1) {
         // The bucket is the number of times that the first bound must be doubled to reach `value`.
         let scaled = (value + bounds[0] - 1) / bounds[0]
         let bucket = scaled <= 1 ? 0 : UInt64.bitWidth - (scaled - 1).leadingZeroBitCount
@@ -25,7 +25,7 @@ package struct Histogram: Sendable, Equatable {
     }
 
     /// `time` must not be negative.
-    mutating func observe(_ time: TimeAmount, times count: UInt64 = 1) {
+    package mutating func observe(_ time: TimeAmount, times count: UInt64 = 1) {
         observe(UInt64(time.nanoseconds), times: count)
     }
 

@@ -20,6 +20,8 @@ package final class TokenUsage: Sendable {
     private let secrets = Mutex<[TokenID: [UInt64: Secret]]>([:])
     private let start = WallClock.now
 
+    package init() {}
+
     package func secret(_ hashes: SecretHashes, of token: TokenID) -> Secret {
         secrets.withLock { secrets in
             let secret = secrets[token]?[hashes.fingerprint] ?? Secret()
@@ -29,7 +31,7 @@ package final class TokenUsage: Sendable {
     }
 
     /// Forgets all other secrets of a token.
-    func keep(_ kept: [SecretHashes], of token: TokenID) {
+    package func keep(_ kept: [SecretHashes], of token: TokenID) {
         let fingerprints = kept.map(\.fingerprint)
         secrets.withLock { secrets in
             let remaining = secrets[token]?.filter { fingerprints.contains($0.key) }

@@ -1,3 +1,4 @@
+import VikPlatform
 import VikWire
 
 /// One cluster's files in an archive, and the states that they can restore. It does no I/O.

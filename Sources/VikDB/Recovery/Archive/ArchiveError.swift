@@ -1,3 +1,4 @@
+import VikPlatform
 import VikWire
 
 /// Why an archive cannot be written or read.

@@ -1,3 +1,4 @@
+import VikPlatform
 import VikWire
 
 /// A file of an archive. Its name says what it holds, so that a listing is enough to plan a restore. The format is in

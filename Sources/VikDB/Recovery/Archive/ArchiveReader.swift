@@ -1,3 +1,5 @@
+import VikPlatform
+import VikStorage
 import VikWire
 
 /// Rebuilds the states of one cluster from its files in an archive. Calls block.

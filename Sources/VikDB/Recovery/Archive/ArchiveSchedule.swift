@@ -1,3 +1,4 @@
+import VikPlatform
 import VikWire
 
 /// Decides what an archiver fetches, stores, reports and deletes next. It does no I/O; times are on any steady clock.

@@ -1,3 +1,5 @@
+import VikPlatform
+import VikStorage
 import VikWire
 
 /// Finds the state that a time stands for in an archive, by the same rule as a node. Calls block.

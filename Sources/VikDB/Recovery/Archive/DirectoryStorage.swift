@@ -1,5 +1,6 @@
 import NIOCore
 import Synchronization
+import VikPlatform
 import VikWire
 
 /// An archive in a directory, which must exist.

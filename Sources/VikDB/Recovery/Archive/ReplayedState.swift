@@ -1,4 +1,7 @@
 import NIOCore
+import VikNode
+import VikPlatform
+import VikStorage
 import VikWire
 
 /// A cluster's state at one index, rebuilt in an engine of its own from a backup and the entries after it. Used by one

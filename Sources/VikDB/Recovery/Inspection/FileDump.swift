@@ -1,4 +1,6 @@
 import NIOCore
+import VikPlatform
+import VikStorage
 import VikWire
 
 /// Prints a store file as text: `vikdb dump`. It reads files with the same code as a starting node.

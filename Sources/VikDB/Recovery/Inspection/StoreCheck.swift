@@ -1,3 +1,6 @@
+import VikNode
+import VikPlatform
+import VikStorage
 import VikWire
 
 /// The results of checking a store.

@@ -1,4 +1,6 @@
 import NIOCore
+import VikPlatform
+import VikStorage
 import VikWire
 
 /// Prints the files in a table directory.

@@ -1,4 +1,6 @@
 import NIOCore
+import VikPlatform
+import VikStorage
 import VikWire
 
 /// Why a backup cannot be read.

@@ -1,4 +1,8 @@
 import NIOCore
+import VikNode
+import VikPlatform
+import VikRaft
+import VikStorage
 import VikWire
 
 /// Creates the stores of a new cluster from a backup.

@@ -1,4 +1,8 @@
 import NIOCore
+import VikNode
+import VikPlatform
+import VikRaft
+import VikStorage
 import VikWire
 
 /// The store of a stopped member whose cluster has permanently lost its majority. It can continue as the only member of

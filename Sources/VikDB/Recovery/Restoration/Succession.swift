@@ -1,4 +1,6 @@
 import NIOCore
+import VikPlatform
+import VikStorage
 import VikWire
 
 /// How a new cluster takes over an old cluster's data: it has the same keys, a new cluster id, and a log that starts

@@ -1,3 +1,5 @@
+import VikPlatform
+import VikStorage
 import VikWire
 
 /// A store that a command creates or changes while no node may run on it. Its id file has a different name until

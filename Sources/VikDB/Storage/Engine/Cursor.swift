@@ -1,3 +1,4 @@
+import VikPlatform
 import VikWire
 
 /// A position in a sorted run of internal keys that moves in both directions (an iterator in LevelDB). Used by one

@@ -1,4 +1,5 @@
 import Synchronization
+import VikPlatform
 import VikWire
 
 /// One piece of work for the background lane: a flush, a slice of a merge, or something small. The caller runs one at a

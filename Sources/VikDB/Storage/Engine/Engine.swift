@@ -1,5 +1,6 @@
 import NIOCore
 import Synchronization
+import VikPlatform
 import VikWire
 
 /// The storage of the state machine: an LSM tree of memtables over levels of tables (O'Neil et al., "The Log-Structured
@@ -49,7 +50,7 @@ package final class Engine: Sendable {
         var history = HistoryState()
     }
 
-    let options: EngineOptions
+    package let options: EngineOptions
     let storage: TableStorage
     let writer: Mutex<Writer>
     let maintenance: Mutex<TableMaintenance>

@@ -1,3 +1,4 @@
+import VikPlatform
 import VikWire
 
 /// Verifies all files of a stopped engine without changing them. Anything that would make startup or a later read fail

@@ -1,5 +1,7 @@
+import VikPlatform
+
 /// The names of the engine's files. All numbers come from counters, never from keys or peers.
-enum EngineFile: Equatable {
+package enum EngineFile: Equatable {
     case current
     case currentTemporary
     case manifest(UInt64)
@@ -10,7 +12,7 @@ enum EngineFile: Equatable {
     /// overflow.
     static let maxNumber: UInt64 = 1 << 62
 
-    var name: String {
+    package var name: String {
         switch self {
         case .current: "CURRENT"
         case .currentTemporary: "CURRENT.tmp"
@@ -27,7 +29,7 @@ enum EngineFile: Equatable {
     }
 
     /// Returns nil if `name` is not an engine file.
-    init?(name: String) {
+    package init?(name: String) {
         let file: EngineFile
         if name == "CURRENT" {
             file = .current
@@ -53,13 +55,13 @@ enum EngineFile: Equatable {
 }
 
 /// The engine's files that were found in a directory.
-struct DirectoryListing {
+package struct DirectoryListing {
     let path: String
     /// Sorted by name. Unrelated files are left out.
-    let files: [EngineFile]
+    package let files: [EngineFile]
 
     /// - Throws: ``StorageError`` if the directory cannot be listed.
-    init(_ path: String, _ fileSystem: any FileSystem) throws(StorageError) {
+    package init(_ path: String, _ fileSystem: any FileSystem) throws(StorageError) {
         self.path = path
         files = try fileSystem.list(path).compactMap(EngineFile.init(name:))
     }

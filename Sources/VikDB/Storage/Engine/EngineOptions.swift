@@ -51,7 +51,7 @@ package struct EngineOptions: Sendable {
 
     /// How much may be read ahead of the apply lane, so that it is still in the block cache when it is needed. Even a
     /// slow disk reads the minimum again in a fraction of a second.
-    var readAheadBytes: Int { max(blockCacheBytes / 4, 128 << 10) }
+    package var readAheadBytes: Int { max(blockCacheBytes / 4, 128 << 10) }
 
     /// Each thread holds the filter and index of the table that it writes, and a few descriptors.
     package static let maxMergeThreads: Int = 8

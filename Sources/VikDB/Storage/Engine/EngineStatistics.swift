@@ -1,3 +1,4 @@
+import VikPlatform
 import VikWire
 
 /// A point-in-time summary of an engine's contents, for `/health` and metrics.

@@ -1,3 +1,4 @@
+import VikPlatform
 import VikWire
 
 /// The state at one applied index, unaffected by later writes (a snapshot in LevelDB). Safe on any thread.
@@ -6,25 +7,25 @@ import VikWire
 /// opened again, because that removes files that the manifest no longer lists.
 package struct EngineView: Sendable {
     package let index: LogIndex
-    let state: ReadState
+    package let state: ReadState
     /// Key ranges known to be empty at ``index``. There may be others.
     let gaps: KeyGaps
 
     /// The same view, whose reads throw ``StorageError/wouldWait`` instead of waiting for the disk.
     package var withoutWaiting: EngineView { with(.withoutWaiting) }
 
-    func with(_ access: TableAccess) -> EngineView {
+    package func with(_ access: TableAccess) -> EngineView {
         let state = ReadState(active: state.active, sealed: state.sealed, version: state.version, access: access)
         return EngineView(index: index, state: state, gaps: gaps)
     }
 
     /// The same memtables and tables, as of another index up to which they hold all entries.
-    func view(at index: LogIndex) -> EngineView {
+    package func view(at index: LogIndex) -> EngineView {
         EngineView(index: index, state: state, gaps: KeyGaps())
     }
 
     /// Whether both views retain the same memtables and tables.
-    func sharesStorage(with other: EngineView) -> Bool {
+    package func sharesStorage(with other: EngineView) -> Bool {
         state.active === other.state.active && state.version === other.state.version
             && state.sealed.count == other.state.sealed.count
     }
@@ -44,7 +45,7 @@ package struct EngineView: Sendable {
         state.cursors(state.access)
     }
 
-    func get(_ space: KeySpace, _ key: [UInt8]) throws(StorageError) -> StoredValue? {
+    package func get(_ space: KeySpace, _ key: [UInt8]) throws(StorageError) -> StoredValue? {
         let target = SearchKey(space, key, bound: index)
         return try state.find(target)
     }

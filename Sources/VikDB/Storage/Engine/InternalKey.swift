@@ -84,7 +84,7 @@ package enum InternalKey {
     }
 
     /// Like ``compareStems(_:_:)``, but for user keys, which may be empty.
-    static func compareUserKeys(_ left: UnsafeRawBufferPointer, _ right: UnsafeRawBufferPointer) -> Int {
+    package static func compareUserKeys(_ left: UnsafeRawBufferPointer, _ right: UnsafeRawBufferPointer) -> Int {
         left.isEmpty || right.isEmpty ? left.count - right.count : compareStems(left, right)
     }
 
@@ -103,7 +103,7 @@ package enum InternalKey {
     }
 
     @inline(__always)
-    static func hasHead(_ key: UnsafeRawBufferPointer) -> Bool {
+    package static func hasHead(_ key: UnsafeRawBufferPointer) -> Bool {
         key[key.count - 1] == VersionKind.putWithHead.rawValue
     }
 

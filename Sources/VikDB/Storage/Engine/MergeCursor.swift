@@ -1,3 +1,5 @@
+import VikPlatform
+
 /// Merges several sorted runs into one (`MergingIterator` in LevelDB). The cursors are in a binary heap with the
 /// smallest key on top, or the largest when moving backwards (Knuth, TAOCP vol. 3, 5.4.1).
 ///

@@ -1,13 +1,14 @@
+import VikPlatform
 import VikWire
 
 /// Everything that a read has to look at, as of one moment: memtables and a version. Immutable except for the active
 /// memtable, in which a view sees only the entries up to its index.
-final class ReadState: Sendable {
+package final class ReadState: Sendable {
     let active: Memtable
     /// Oldest first.
     let sealed: [SealedMemtable]
     let version: Version
-    let access: TableAccess
+    package let access: TableAccess
 
     init(active: Memtable, sealed: [SealedMemtable], version: Version, access: TableAccess = .waiting) {
         self.access = access

@@ -1,4 +1,5 @@
 import NIOCore
+import VikPlatform
 import VikWire
 
 /// All work that changes the tables: flushes, merges, and the installation of snapshots. Used only by the background

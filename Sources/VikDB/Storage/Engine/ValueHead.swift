@@ -11,7 +11,7 @@ import VikWire
 /// on the cluster's clock, 4 = the etcd id of the key's lease, 5 = the version, if a touch has kept that of
 /// an earlier entry, 6 = the author's token. A plain put does not read the previous version, so the key counts as newly
 /// created and never expires; it has a head only to name its author. A tombstone has its author's token as its value.
-struct ValueHead: Equatable {
+package struct ValueHead: Equatable {
     private enum Tag: UInt8 {
         case created = 1
         case writes = 2
@@ -26,12 +26,12 @@ struct ValueHead: Equatable {
     /// The maximum size of a head.
     static let maxBytes = 1 + Int(UInt8.max)
 
-    var created: LogIndex
-    var writes: UInt64
-    var expiration: Expiration?
+    package var created: LogIndex
+    package var writes: UInt64
+    package var expiration: Expiration?
     /// Nil if the version is the index of the entry that wrote this head.
-    var version: LogIndex?
-    var author: TokenID?
+    package var version: LogIndex?
+    package var author: TokenID?
 
     init(
         created: LogIndex, writes: UInt64, expiration: Expiration? = nil, version: LogIndex? = nil,
@@ -45,7 +45,7 @@ struct ValueHead: Equatable {
     }
 
     /// Parses the head of a stored value. Returns nil if it is damaged or has fields that this build does not know.
-    init?(of stored: UnsafeRawBufferPointer) {
+    package init?(of stored: UnsafeRawBufferPointer) {
         guard let length = stored.first.map(Int.init), length % Self.fieldBytes == 0, length < stored.count else {
             return nil
         }
@@ -75,7 +75,7 @@ struct ValueHead: Equatable {
 
     static func tombstone(by author: TokenID) -> [UInt8] { [UInt8](bigEndian: author.rawValue) }
 
-    static func author(ofTombstone value: UnsafeRawBufferPointer) -> TokenID? {
+    package static func author(ofTombstone value: UnsafeRawBufferPointer) -> TokenID? {
         value.count == Entry.authorBytes ? TokenID(rawValue: value.loadUnaligned(as: UInt64.self).bigEndian) : nil
     }
 
@@ -96,7 +96,7 @@ struct ValueHead: Equatable {
 
     /// The bytes after the head of a stored value, which must already have been validated.
     @inline(__always)
-    static func value(of stored: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer {
+    package static func value(of stored: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer {
         UnsafeRawBufferPointer(rebasing: stored.dropFirst(1 + Int(stored[0])))
     }
 

@@ -1,4 +1,5 @@
 import Glibc
+import VikPlatform
 import VikWire
 
 /// Walks the keys that exist at one log index (`DBIter` in LevelDB). For each key it yields the newest version within

@@ -1,4 +1,5 @@
 import NIOCore
+import VikPlatform
 import VikWire
 
 /// The file that holds the `HardState`; used on the log lane only.
@@ -7,22 +8,22 @@ import VikWire
 /// holds two copies in separate sectors: a torn save damages at most one of them, and so does a flipped bit. A slot
 /// without an intact copy is therefore corrupt and never mistaken for a torn save: falling back to an older vote would
 /// be unsafe.
-struct HardStateFile: Sendable {
-    static let fileName = "hard-state"
-    static let magic: UInt64 = 0x56_69_6b_44_42_68_73_74  // "VikDBhst"
-    static let version: UInt32 = 1
+package struct HardStateFile: Sendable {
+    package static let fileName = "hard-state"
+    package static let magic: UInt64 = 0x56_69_6b_44_42_68_73_74  // "VikDBhst"
+    package static let version: UInt32 = 1
     private static let copyBytes = 64
     /// Bytes from one copy to the next: the largest sector size of a disk.
     private static let copyDistance = 4096
     private static let fileBytes = 4 * copyDistance
 
     /// One copy of a saved state.
-    struct Copy {
+    package struct Copy {
         /// The sequence number of the save.
-        var sequence: UInt64
-        var state: HardState
+        package var sequence: UInt64
+        package var state: HardState
         /// How far the log was durable when the state was saved. A log that ends before this position has lost data.
-        var logDurable: LogPosition
+        package var logDurable: LogPosition
 
         /// Used to read a log that has no hard state.
         static let none = Copy(sequence: 0, state: HardState(), logDurable: .start)
@@ -89,7 +90,7 @@ struct HardStateFile: Sendable {
     }
 
     /// The four copies in file order, two for each slot; nil for one that is damaged or belongs to the other slot.
-    static func copies(in file: any File) throws(StorageError) -> [Copy?] {
+    package static func copies(in file: any File) throws(StorageError) -> [Copy?] {
         var copies: [Copy?] = []
         for slot in UInt64(0)...1 {
             for number in UInt64(0)...1 {
@@ -99,12 +100,12 @@ struct HardStateFile: Sendable {
         return copies
     }
 
-    static func offset(copy: Int) -> UInt64 { UInt64(copy * copyDistance) }
+    package static func offset(copy: Int) -> UInt64 { UInt64(copy * copyDistance) }
 
     /// The current copy.
     ///
     /// - Throws: `.corrupt` if a slot has no intact copy, or the save before the newest one is missing.
-    static func newest(of copies: [Copy?], path: String) throws(StorageError) -> Copy {
+    package static func newest(of copies: [Copy?], path: String) throws(StorageError) -> Copy {
         let slots = (
             try newest(ofSlot: 0, copies.prefix(2), path: path), try newest(ofSlot: 1, copies.suffix(2), path: path)
         )

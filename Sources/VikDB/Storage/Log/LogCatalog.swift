@@ -1,4 +1,5 @@
 import Synchronization
+import VikPlatform
 import VikWire
 
 /// Maps the entries of the log to their positions on disk, for reading and discarding them.
@@ -197,15 +198,15 @@ final class LogCatalog: Sendable {
 }
 
 /// The files in a log's directory, by kind.
-struct LogDirectory {
+package struct LogDirectory {
     let path: String
     /// The numbers of the segments, in ascending order.
-    var segments: [UInt32] = []
-    private(set) var hasHardState = false
+    package var segments: [UInt32] = []
+    package private(set) var hasHardState = false
     /// Files that a crash left under their temporary names.
     private(set) var temporaries: [String] = []
 
-    init(_ path: String, _ fileSystem: any FileSystem) throws(StorageError) {
+    package init(_ path: String, _ fileSystem: any FileSystem) throws(StorageError) {
         self.path = path
         for name in try fileSystem.list(path) {
             if let number = LogSegment.number(fileName: name) {

@@ -1,3 +1,4 @@
+import VikPlatform
 import VikWire
 
 /// Verifies all files of a log that is not in use, without changing them. Anything that recovery would reject is

@@ -1,11 +1,12 @@
 import NIOCore
+import VikPlatform
 import VikWire
 
 /// A record of a segment: consecutive entries, or the mark of a clean close.
 ///
 /// Its checksum covers its position, so that data from another offset or file is never mistaken for a record. The
 /// layout is in docs/storage-format.md.
-struct LogRecord {
+package struct LogRecord {
     static let headerBytes = 32
     /// Records start at multiples of this many bytes, which speeds up the search for records after a damaged one.
     static let alignment = 8
@@ -14,20 +15,20 @@ struct LogRecord {
     static let maxBodyBytes = max(
         targetBodyBytes, WireLimits.maxEntryPayloadBytes + Entry.headerBytes + Entry.authorBytes)
 
-    enum Kind: UInt8 {
+    package enum Kind: UInt8 {
         case entries = 1
         /// The mark of a clean close. Everything before it was durable, so damage there is not a torn write.
         case endMark = 2
     }
 
-    let position: LogPosition
+    package let position: LogPosition
     /// How far the log was durable when the record was written.
-    let durable: LogPosition
-    let kind: Kind
+    package let durable: LogPosition
+    package let kind: Kind
     let body: ByteBuffer
 
     /// The offset just past the record.
-    var end: UInt32 { position.offset + UInt32(Self.size(bodyBytes: body.readableBytes)) }
+    package var end: UInt32 { position.offset + UInt32(Self.size(bodyBytes: body.readableBytes)) }
 
     /// The size on disk of a record with a body of this size, in bytes.
     static func size(bodyBytes: Int) -> Int {
@@ -65,7 +66,7 @@ struct LogRecord {
     ///
     /// - Throws: `.incompatible` for an entry that this build does not know, because no entry may be skipped;
     ///   `.corrupt` for a malformed one.
-    func entries(path: String) throws(StorageError) -> [Entry] {
+    package func entries(path: String) throws(StorageError) -> [Entry] {
         var rest = body
         var entries: [Entry] = []
         while rest.readableBytes > 0 {
@@ -88,8 +89,8 @@ struct LogRecord {
 }
 
 /// Reads the records of a segment in order, through a window on the file.
-struct LogRecordReader {
-    enum Step {
+package struct LogRecordReader {
+    package enum Step {
         case record(LogRecord)
         /// No record starts here: there are zeros, or there is no space for one.
         case end
@@ -98,7 +99,7 @@ struct LogRecordReader {
     }
 
     /// Where the next record starts.
-    private(set) var offset: UInt32
+    package private(set) var offset: UInt32
     private let file: any File
     private let segment: UInt32
     private let limit: UInt32
@@ -109,7 +110,7 @@ struct LogRecordReader {
     /// - Parameters:
     ///   - limit: The offset that no record may extend past.
     ///   - windowBytes: The number of bytes to read from the file at a time.
-    init(file: any File, segment: UInt32, from offset: UInt32, limit: UInt32, windowBytes: Int) {
+    package init(file: any File, segment: UInt32, from offset: UInt32, limit: UInt32, windowBytes: Int) {
         self.file = file
         self.segment = segment
         self.offset = offset
@@ -118,7 +119,7 @@ struct LogRecordReader {
     }
 
     /// - Throws: `.incompatible` for a record of a kind that this build does not know, or a file system error.
-    mutating func next() throws(StorageError) -> Step {
+    package mutating func next() throws(StorageError) -> Step {
         let step = try record(at: offset)
         if case .record(let record) = step { offset = record.end }
         return step
@@ -161,9 +162,9 @@ struct LogRecordReader {
 }
 
 /// A position in the log: a segment and a byte offset in it, ordered as the log grows. Takes eight bytes on disk.
-struct LogPosition: Comparable, Sendable, CustomStringConvertible {
+package struct LogPosition: Comparable, Sendable, CustomStringConvertible {
     let segment: UInt32
-    let offset: UInt32
+    package let offset: UInt32
 
     init(segment: UInt32, offset: UInt32) {
         self.segment = segment
@@ -180,11 +181,11 @@ struct LogPosition: Comparable, Sendable, CustomStringConvertible {
 
     var rawValue: UInt64 { UInt64(segment) << 32 | UInt64(offset) }
 
-    static func < (left: LogPosition, right: LogPosition) -> Bool {
+    package static func < (left: LogPosition, right: LogPosition) -> Bool {
         left.rawValue < right.rawValue
     }
 
-    var description: String { "segment \(segment), offset \(offset)" }
+    package var description: String { "segment \(segment), offset \(offset)" }
 }
 
 /// Index and term of the entry just before a log, or before a part of one; both are 0 if there is none.

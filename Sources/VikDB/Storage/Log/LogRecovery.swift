@@ -1,4 +1,5 @@
 import NIOCore
+import VikPlatform
 import VikWire
 
 /// Opens a log for writing at the end that ``LogScan`` finds.

@@ -1,4 +1,5 @@
 import NIOCore
+import VikPlatform
 import VikWire
 
 /// Reads the records of a log in order and finds its end, without changing anything. Both recovery and ``LogCheck``
@@ -7,7 +8,7 @@ import VikWire
 /// A damaged record is either torn or corrupt. It is torn if a crash happened before its group was synced: then neither
 /// the record nor anything after it was ever acknowledged. It is corrupt if the log was once durable beyond it, as
 /// shown by an intact record after it, a later segment, or the hard state.
-struct LogScan {
+package struct LogScan {
     /// An open segment.
     struct Segment {
         let header: LogSegment
@@ -26,7 +27,7 @@ struct LogScan {
     }
 
     /// The number of bytes read from a file at a time.
-    static let windowBytes = 1 << 20
+    package static let windowBytes = 1 << 20
 
     /// The newest header, which says which segments belong to the log.
     let last: LogSegment

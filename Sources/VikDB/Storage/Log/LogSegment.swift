@@ -1,32 +1,33 @@
 import NIOCore
+import VikPlatform
 import VikWire
 
 /// The header of a segment file. It is written and synced before the file gets its name, so a segment without an intact
 /// header is corrupt. The layout is in docs/storage-format.md.
-struct LogSegment: Equatable, Sendable {
+package struct LogSegment: Equatable, Sendable {
     /// The size of the header in bytes; records start after it.
-    static let headerBytes: UInt32 = 64
-    static let magic: UInt64 = 0x56_69_6b_44_42_6c_6f_67  // "VikDBlog"
-    static let version: UInt32 = 1
+    package static let headerBytes: UInt32 = 64
+    package static let magic: UInt64 = 0x56_69_6b_44_42_6c_6f_67  // "VikDBlog"
+    package static let version: UInt32 = 1
     private static let checksumOffset = 60
 
-    var number: UInt32
+    package var number: UInt32
     /// The size reserved for the file, in bytes.
-    var size: UInt32
+    package var size: UInt32
     /// The oldest segment that belongs to the log; files with lower numbers are leftovers.
-    var oldest: UInt32
+    package var oldest: UInt32
     /// The offset at which the records of the previous segment end, all of them durable. Anything after it is not part
     /// of the log; it may be a torn write.
-    var predecessorEnd: UInt32
+    package var predecessorEnd: UInt32
     /// The entry just before the first one of the log.
-    var base: LogBase
+    package var base: LogBase
 
     static func fileName(_ number: UInt32) -> String {
         String(number, width: 8) + ".log"
     }
 
     /// The number in a segment's file name, or nil if the file is not a segment.
-    static func number(fileName: String) -> UInt32? {
+    package static func number(fileName: String) -> UInt32? {
         guard fileName.hasSuffix(".log"), let number = UInt32(fileName.dropLast(4)) else { return nil }
         return Self.fileName(number) == fileName ? number : nil
     }
@@ -44,7 +45,7 @@ struct LogSegment: Equatable, Sendable {
     ///
     /// - Throws: `.corrupt` if the header is damaged or belongs to another segment, or if the file is shorter than the
     ///   header says; `.incompatible` if a newer build wrote it; or a file system error.
-    init(from file: any File, number: UInt32?) throws(StorageError) {
+    package init(from file: any File, number: UInt32?) throws(StorageError) {
         let path = file.path
         func corrupt(_ reason: String, at offset: UInt64 = 0) -> StorageError {
             .corrupt(path: path, offset: offset, reason: reason)

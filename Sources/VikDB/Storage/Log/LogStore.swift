@@ -1,5 +1,6 @@
 import NIOCore
 import Synchronization
+import VikPlatform
 import VikWire
 
 /// A member's replicated log and hard state, in a directory of their own. There is no other write-ahead log.

@@ -1,6 +1,7 @@
 import Glibc
 import NIOCore
 import Synchronization
+import VikPlatform
 import VikWire
 
 /// Appends records to the log and saves the hard state; used on the log lane only.

@@ -74,7 +74,7 @@ package enum ClusterRecord: Equatable {
     static let maxOverhead = 1 + Deadline.headerBytes
 
     /// Its key in the system space.
-    var key: [UInt8] {
+    package var key: [UInt8] {
         switch self {
         case .configuration: Self.configurationKey
         case .deadline(let deadline): deadline.bytes(after: [Tag.deadline.rawValue])

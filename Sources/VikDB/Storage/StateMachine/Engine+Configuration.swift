@@ -1,5 +1,6 @@
 import NIOCore
 import Synchronization
+import VikPlatform
 import VikWire
 
 /// The record of the cluster's configuration.

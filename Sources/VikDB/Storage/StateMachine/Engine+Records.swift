@@ -1,5 +1,6 @@
 import NIOCore
 import Synchronization
+import VikPlatform
 import VikWire
 
 /// The cluster records that are also kept in memory.
@@ -8,11 +9,11 @@ extension Engine {
     package var cutoffs: HistoryCutoffRegistry { stateMachine.cutoffs }
 
     /// The last entry that changed the tokens or forgot history. Safe on any thread.
-    var lastAccessChange: LogIndex { max(tokens.version, published.withLock { $0.history.forgottenAt }) }
+    package var lastAccessChange: LogIndex { max(tokens.version, published.withLock { $0.history.forgottenAt }) }
 
     /// Seals the active memtable if it has the ``lastAccessChange``, unless another is waiting to be flushed. A
     /// restarted node goes by its tables until it has replayed its log.
-    func requestFlushOfAccessChanges() {
+    package func requestFlushOfAccessChanges() {
         writer.withLock { writer in
             guard lastAccessChange > writer.sealedIndex, writer.failure == nil,
                 published.withLock({ $0.state.sealed.isEmpty })

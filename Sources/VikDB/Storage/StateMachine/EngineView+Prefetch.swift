@@ -1,4 +1,5 @@
 import NIOCore
+import VikPlatform
 import VikWire
 
 /// A key or a range that applying an entry will look up.
@@ -10,21 +11,27 @@ package struct KeyLookup: Sendable {
     /// How much of the value is needed.
     var valueBytes: Int = 0
     /// For a range that begins at `key`: its end, and the most keys that are needed.
-    var range: (end: [UInt8], limit: Int)?
+    package var range: (end: [UInt8], limit: Int)?
     /// For expiry: the position of the deadline that needs it.
-    var deadlinePosition: Int = 0
+    package var deadlinePosition: Int = 0
 
     /// Its work, in lookups of single keys.
-    var weight: Int { range == nil ? 1 : Self.weightOfRange }
+    package var weight: Int { range == nil ? 1 : Self.weightOfRange }
 }
 
 /// What a trial run of a write has read and written.
 package struct MeasuredWork: Sendable {
-    var keys: Int = 0
+    package var keys: Int = 0
     /// Of the keys and values that it writes or returns.
-    var bytes: Int = 0
+    package var bytes: Int = 0
     /// What was read from tables for it.
-    var readBytes: Int = 0
+    package var readBytes: Int = 0
+
+    package init(keys: Int = 0, bytes: Int = 0, readBytes: Int = 0) {
+        self.keys = keys
+        self.bytes = bytes
+        self.readBytes = readBytes
+    }
 }
 
 /// Reads ahead of the apply lane. Nothing here changes the state, and most of it may wait for the disk.
@@ -56,14 +63,14 @@ extension EngineView {
 
     /// The keys that a client's write looks up, including its reads, which are not part of its entry. Ranges are left
     /// to its trial run.
-    func lookups(of proposal: Proposal) throws(StorageError) -> [KeyLookup] {
+    package func lookups(of proposal: Proposal) throws(StorageError) -> [KeyLookup] {
         let reads = proposal.reads.map { $0.then + $0.otherwise } ?? []
         let ofEntry = try lookups(of: proposal.kind, proposal.payload).filter { $0.range == nil }
         return ofEntry + reads.map { KeyLookup(key: $0.key) }
     }
 
     /// The keys that expire with these deadlines, as far as one entry gets.
-    func lookups(of due: [Deadline]) throws(StorageError) -> [KeyLookup] {
+    package func lookups(of due: [Deadline]) throws(StorageError) -> [KeyLookup] {
         var lookups: [KeyLookup] = []
         for (position, deadline) in due.enumerated() where lookups.count < Level.newest.maxDeletedKeys {
             switch deadline.subject {
@@ -110,7 +117,7 @@ extension EngineView {
         for lookup in lookups { try prefetch(lookup) }
     }
 
-    func prefetch(_ lookup: KeyLookup) throws(StorageError) {
+    package func prefetch(_ lookup: KeyLookup) throws(StorageError) {
         guard let range = lookup.range else {
             _ = try state.find(SearchKey(.user, lookup.key, bound: index, valueBytes: lookup.valueBytes))
             return
@@ -122,7 +129,7 @@ extension EngineView {
 
     /// Whether a transaction of a few single keys finds them all in memory, and gets no large value. This neither waits
     /// for the disk nor reads much, so the node's loop may call it.
-    func isCheap(_ transaction: Transaction, _ reads: TransactionReads?) -> Bool {
+    package func isCheap(_ transaction: Transaction, _ reads: TransactionReads?) -> Bool {
         let view = withoutWaiting
         let gets = reads.map { $0.then + $0.otherwise } ?? []
         var getsLargeValue = false
@@ -143,7 +150,7 @@ extension EngineView {
     }
 
     /// Whether none of these lookups has to wait for the disk.
-    func hasInMemory(_ lookups: some Sequence<KeyLookup>) throws(StorageError) -> Bool {
+    package func hasInMemory(_ lookups: some Sequence<KeyLookup>) throws(StorageError) -> Bool {
         do throws(StorageError) {
             try withoutWaiting.prefetch(lookups)
             return true
@@ -155,7 +162,7 @@ extension EngineView {
     /// Evaluates a transaction whose cost depends on the state, and discards the result.
     ///
     /// - Returns: nil for any other write.
-    func trialRun(of proposal: Proposal) throws(StorageError) -> MeasuredWork? {
+    package func trialRun(of proposal: Proposal) throws(StorageError) -> MeasuredWork? {
         guard proposal.kind == .transaction, let transaction = try? Transaction(from: proposal.payload),
             transaction.hasVariableCost(with: proposal.reads)
         else { return nil }

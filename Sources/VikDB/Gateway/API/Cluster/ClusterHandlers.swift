@@ -1,4 +1,5 @@
 import NIOCore
+import VikService
 import VikWire
 
 /// `GET /cluster/members/:id/status` and `…/metrics`: a member's own report.

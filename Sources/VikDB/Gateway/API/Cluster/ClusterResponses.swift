@@ -1,8 +1,10 @@
 import NIOCore
+import VikPlatform
+import VikService
 import VikWire
 
 extension Response {
-    static func clusterStatus(_ status: NodeStatus) -> Response {
+    package static func clusterStatus(_ status: NodeStatus) -> Response {
         .json(capacity: 384) { json in
             json.field("replication", status.isReplicated)
             if status.isReplicated { json.writeReplication(of: status) } else { json.field("mode", "single-node") }

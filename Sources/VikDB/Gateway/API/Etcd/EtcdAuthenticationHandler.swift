@@ -1,4 +1,6 @@
 import NIOCore
+import VikNetwork
+import VikService
 import VikWire
 
 /// `POST /v3/auth/authenticate`, which exchanges a name and secret for a value that is valid on etcd's routes only.

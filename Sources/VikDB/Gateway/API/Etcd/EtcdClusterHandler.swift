@@ -1,4 +1,5 @@
 import NIOCore
+import VikService
 import VikWire
 
 /// What etcd's clients ask before they begin. These need only the node's status.

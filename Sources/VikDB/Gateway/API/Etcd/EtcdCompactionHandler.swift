@@ -1,4 +1,5 @@
 import NIOCore
+import VikService
 import VikWire
 
 /// `POST /v3/kv/compaction`. It limits only etcd's routes, so that a routine compactor does not erase everyone's undo.

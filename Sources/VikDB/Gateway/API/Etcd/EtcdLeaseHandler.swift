@@ -1,4 +1,5 @@
 import NIOCore
+import VikService
 import VikWire
 
 /// The routes under `/v3/lease`.

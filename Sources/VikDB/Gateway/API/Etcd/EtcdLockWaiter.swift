@@ -1,4 +1,6 @@
 import NIOCore
+import VikPlatform
+import VikService
 import VikWire
 
 /// One request's wait for a lock. It follows the steps of docs/lock-queue.md: it stores a ticket, watches only

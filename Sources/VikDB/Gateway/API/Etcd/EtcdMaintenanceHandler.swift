@@ -1,4 +1,5 @@
 import NIOCore
+import VikService
 import VikWire
 
 /// `alarm`, `defragment` and `hash` under `/v3/maintenance`. As in etcd, the last two concern only this node.

@@ -1,3 +1,4 @@
+import VikService
 import VikWire
 
 extension Response {

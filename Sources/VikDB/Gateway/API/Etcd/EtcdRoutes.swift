@@ -1,4 +1,5 @@
 import NIOCore
+import VikService
 import VikWire
 
 /// The routes of etcd's JSON gateway, served from the same keys, leases and change stream as the native ones.

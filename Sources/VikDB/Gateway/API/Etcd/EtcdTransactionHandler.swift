@@ -1,4 +1,5 @@
 import NIOCore
+import VikService
 import VikWire
 
 /// `POST /v3/kv/put`, `/v3/kv/deleterange` and `/v3/kv/txn`. All become transactions, because only those carry a key's

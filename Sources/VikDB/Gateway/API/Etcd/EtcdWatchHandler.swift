@@ -1,4 +1,5 @@
 import NIOCore
+import VikService
 import VikWire
 
 /// `POST /v3/watch`. Its messages are read before the stream begins, since HTTP/1.1 clients cannot send more later.

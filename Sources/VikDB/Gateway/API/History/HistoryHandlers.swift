@@ -1,4 +1,5 @@
 import NIOCore
+import VikService
 import VikWire
 
 /// `GET /history` and `GET /history/diff`.

@@ -1,3 +1,5 @@
+import VikPlatform
+import VikService
 import VikWire
 
 extension Response {

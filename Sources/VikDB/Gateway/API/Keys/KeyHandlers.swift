@@ -1,4 +1,6 @@
 import NIOCore
+import VikPlatform
+import VikService
 import VikWire
 
 /// `PUT /kv/:key` and `PUT /raw/:key`.

@@ -1,4 +1,5 @@
 import NIOCore
+import VikService
 import VikWire
 
 /// `POST /lease`, `POST /lease/renew` and `DELETE /lease/:id`.

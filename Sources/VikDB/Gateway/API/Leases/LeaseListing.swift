@@ -1,3 +1,4 @@
+import VikService
 import VikWire
 
 /// Collects the leases that a request may see. Other tokens' leases are filtered out of each read, so it reads on until

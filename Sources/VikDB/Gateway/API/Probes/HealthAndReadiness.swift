@@ -1,13 +1,14 @@
 import NIOCore
+import VikService
 import VikWire
 
 /// The responses to `/livez` and `/readyz`: one line for each check, and whether all of them passed.
-struct ProbeText {
+package struct ProbeText {
     private(set) var text = ""
-    private(set) var isPassed = true
+    package private(set) var isPassed = true
 
     /// Whether the process should keep running: it has not failed, and its loop runs.
-    static func live(_ status: NodeStatus) -> ProbeText {
+    package static func live(_ status: NodeStatus) -> ProbeText {
         running(status, silence: status.silence(past: NodeStatus.maxSilence))
     }
 
@@ -20,7 +21,7 @@ struct ProbeText {
     /// Whether clients should be sent here: the node serves reads and knows where writes go.
     ///
     /// - Parameter allowsFullDisk: whether it is enough that the node serves reads, renewals and deletes.
-    static func ready(_ status: NodeStatus, allowsFullDisk: Bool = false) -> ProbeText {
+    package static func ready(_ status: NodeStatus, allowsFullDisk: Bool = false) -> ProbeText {
         var probe = running(status, silence: status.silence())
         probe.check("member", failure: status.trouble)
         let lacksLeader = status.isReplicated && status.leaderID == nil

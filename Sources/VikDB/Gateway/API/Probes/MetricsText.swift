@@ -1,13 +1,15 @@
 import NIOCore
+import VikPlatform
+import VikService
 import VikWire
 
 /// The `/metrics` response, in the Prometheus text format (version 0.0.4). Names follow OpenMetrics: they end in their
 /// unit, and counters in `_total`.
-struct MetricsText {
-    private(set) var text = ""
+package struct MetricsText {
+    package private(set) var text = ""
 
     /// - Parameter droppedAuditLines: nil without an audit log.
-    init(_ status: NodeStatus, _ counters: NodeCounters, _ metrics: NodeMetrics, droppedAuditLines: Int?) {
+    package init(_ status: NodeStatus, _ counters: NodeCounters, _ metrics: NodeMetrics, droppedAuditLines: Int?) {
         raft(status, metrics)
         histogram(
             "vikdb_commit_latency_seconds",

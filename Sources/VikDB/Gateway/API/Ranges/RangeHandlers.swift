@@ -1,4 +1,5 @@
 import NIOCore
+import VikService
 import VikWire
 
 /// `GET /kv/range` and `POST /kv/range`.

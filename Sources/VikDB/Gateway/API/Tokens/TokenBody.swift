@@ -1,4 +1,5 @@
 import NIOCore
+import VikNetwork
 import VikWire
 
 /// Parses the requests under `/auth`. Errors quote no names, which may be whole tokens given by mistake.

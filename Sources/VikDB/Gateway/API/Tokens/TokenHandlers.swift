@@ -1,4 +1,6 @@
 import NIOCore
+import VikNetwork
+import VikService
 import VikWire
 
 /// The requests that change a token or the mode.

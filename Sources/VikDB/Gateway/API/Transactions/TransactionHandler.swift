@@ -1,4 +1,5 @@
 import NIOCore
+import VikService
 import VikWire
 
 /// `POST /kv/txn`.

@@ -1,4 +1,6 @@
 import NIOCore
+import VikPlatform
+import VikService
 import VikWire
 
 /// Sends the feed's reads to the node, and turns the replies into jobs.

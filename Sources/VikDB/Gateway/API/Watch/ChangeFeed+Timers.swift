@@ -1,4 +1,7 @@
 import NIOCore
+import VikNetwork
+import VikPlatform
+import VikService
 import VikWire
 
 /// The feed's periodic work: timeouts, retries, checks of tokens and clients, and progress lines.

@@ -1,4 +1,7 @@
 import NIOCore
+import VikNetwork
+import VikPlatform
+import VikService
 import VikWire
 
 /// Serves the watchers of one event loop. Bound to that loop.

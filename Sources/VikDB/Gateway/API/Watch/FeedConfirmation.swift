@@ -1,3 +1,4 @@
+import VikPlatform
 import VikWire
 
 /// Tracks the linearizable reads by which a ``ChangeFeed`` confirms that its node is not behind. Without them, a node

@@ -1,3 +1,5 @@
+import VikPlatform
+
 /// The longest time for which a healthy node leaves a stream silent.
 ///
 /// A progress line says that the node is not behind, so it follows a confirmation by the leader. A stream that has been

@@ -1,4 +1,5 @@
 import NIOCore
+import VikPlatform
 import VikWire
 
 /// A ``Watcher`` with its connection, and what it is waiting for. Bound to the connection's loop.

@@ -1,4 +1,5 @@
 import NIOCore
+import VikService
 import VikWire
 
 /// Renders a stream of changes for another API than the native one. Its ``Watcher`` keeps the position, and decides

@@ -1,4 +1,5 @@
 import NIOCore
+import VikService
 import VikWire
 
 /// `GET /kv/watch`: a stream of changes, or the next changes after a log position.

@@ -1,3 +1,4 @@
+import VikPlatform
 import VikWire
 
 /// The windows that were read most recently, for watchers whose sockets were busy then. A watcher never retains a

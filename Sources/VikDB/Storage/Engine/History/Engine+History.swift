@@ -1,4 +1,5 @@
 import Synchronization
+import VikPlatform
 import VikWire
 
 /// How history gets back within its limits.
@@ -24,7 +25,7 @@ extension Engine {
     package func setWallTime(_ time: UnixTime?) { published.withLock { $0.history.wallTime = time } }
 
     /// Whether a time label was logged, and not before a restore.
-    var hasTimeLabels: Bool {
+    package var hasTimeLabels: Bool {
         published.withLock { published in
             let lastLabel = published.history.lastLabel
             guard lastLabel > 0 else { return false }
@@ -34,19 +35,19 @@ extension Engine {
         }
     }
 
-    var historyBytes: UInt64 { published.withLock { $0.state.version.metadata.historyBytes } }
+    package var historyBytes: UInt64 { published.withLock { $0.state.version.metadata.historyBytes } }
 
     /// The errors of the history tables that were found damaged since the last call.
     package func takeHistoryDamage() -> [StorageError] { published.withLock { exchange(&$0.history.damage, with: []) } }
 
     /// The first of a series of errors in reading history tables, once.
-    func takeHistoryReadError() -> StorageError? { published.withLock { $0.history.readError.take() } }
+    package func takeHistoryReadError() -> StorageError? { published.withLock { $0.history.readError.take() } }
 
     /// The clock steps in the labels that were applied since the last call.
-    func takeClockSteps() -> [ClockStep] { published.withLock { exchange(&$0.history.clockSteps, with: []) } }
+    package func takeClockSteps() -> [ClockStep] { published.withLock { exchange(&$0.history.clockSteps, with: []) } }
 
     /// The file that did not fit, if all history was dropped for it since the last call.
-    func takeHistoryDroppedFor() -> String? { published.withLock { $0.history.droppedFor.take() } }
+    package func takeHistoryDroppedFor() -> String? { published.withLock { $0.history.droppedFor.take() } }
 
     /// The first index that can be read through `view`.
     package func oldestIndex(in view: EngineView) -> LogIndex {
@@ -55,7 +56,7 @@ extension Engine {
 
     /// The first index that can be read now. Unlike a view, this retains no memtable,
     /// which the node's loop could be the last to release.
-    var oldestIndex: LogIndex {
+    package var oldestIndex: LogIndex {
         let stored = published.withLock { $0.state.version.metadata.oldest }
         return oldestIndex(stored: stored, applied: appliedIndex)
     }

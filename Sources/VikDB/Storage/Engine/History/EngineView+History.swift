@@ -1,10 +1,11 @@
+import VikPlatform
 import VikWire
 
 /// Finds the versions of earlier states, in the memtables, the live tables and the history tables together. The caller
 /// must not read a state before ``Engine/oldestIndex(in:)``, because some of its versions may be gone.
 extension EngineView {
     /// The same view for the present only, which does not keep history tables on the disk.
-    var withoutHistory: EngineView {
+    package var withoutHistory: EngineView {
         guard let version = state.version.withoutHistory else { return self }
         let state = ReadState(active: state.active, sealed: state.sealed, version: version, access: state.access)
         return EngineView(index: index, state: state, gaps: gaps)

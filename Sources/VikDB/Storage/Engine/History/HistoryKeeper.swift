@@ -1,3 +1,4 @@
+import VikPlatform
 import VikWire
 
 /// Keeps history in step with the live tables: it completes every manifest edit with the history tables of that edit

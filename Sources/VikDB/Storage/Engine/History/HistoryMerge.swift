@@ -1,3 +1,4 @@
+import VikPlatform
 import VikWire
 
 /// Replaces adjacent history tables with one, in slices. Used only by the background lane.

@@ -1,11 +1,12 @@
+import VikPlatform
 import VikWire
 
 /// A sign that a leader's clock was set, or differs from that of the leader before it.
 package struct ClockStep: Equatable, Sendable {
     /// The first label with the new time.
-    let index: LogIndex
-    let from: UnixTime
-    let to: UnixTime
+    package let index: LogIndex
+    package let from: UnixTime
+    package let to: UnixTime
 }
 
 /// What an engine knows about its history besides the tables.

@@ -4,14 +4,14 @@ import VikWire
 ///
 /// History tables are dropped in the order of ``until``, which never falls from one to the next. A tombstone leaves the
 /// live tables no earlier than the versions that it hides, so it also outlasts them here (invariant 49).
-struct HistoryTable: Equatable, Sendable {
-    var table: TableMetadata
+package struct HistoryTable: Equatable, Sendable {
+    package var table: TableMetadata
     /// No earlier state is read from the table, and it holds no value that only earlier states need.
-    var first: LogIndex
+    package var first: LogIndex
     /// No state from this index on needs the table.
-    var until: LogIndex
+    package var until: LogIndex
     /// When it was written, by this node's clock.
-    var time: UnixTime
+    package var time: UnixTime
     /// The manifest does not record these, so a table from before the last start has none.
     var samples: [HistorySample] = []
 

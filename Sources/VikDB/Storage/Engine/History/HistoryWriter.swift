@@ -1,3 +1,4 @@
+import VikPlatform
 import VikWire
 
 /// Writes the versions that a flush, or one range of a merge, discards into a history table. It never fails: if the

@@ -1,3 +1,4 @@
+import VikPlatform
 import VikWire
 
 /// Finds the versions of a key in tables that a job does not read. It keeps their files on the disk, so a job holds it

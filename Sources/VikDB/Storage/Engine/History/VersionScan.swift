@@ -1,3 +1,4 @@
+import VikPlatform
 import VikWire
 
 /// Reads one page of a ``/VikWire/VersionQuery``.

@@ -1,3 +1,5 @@
+import VikPlatform
+
 /// Writes a sealed memtable as one table, with the newest version of each key.
 struct FlushJob {
     /// The bytes that an entry adds to a table besides its key and value: lengths, filter bits and its share of the

@@ -1,3 +1,5 @@
+import VikPlatform
+
 /// Walks a memtable, even while it is being written: it may or may not see versions that are added in the meantime.
 package final class MemtableCursor: Cursor {
     private let memtable: Memtable

@@ -1,3 +1,4 @@
+import VikPlatform
 import VikWire
 
 /// A merge in progress. It runs in slices, so that flushes can run in between. Used only by the background lane.

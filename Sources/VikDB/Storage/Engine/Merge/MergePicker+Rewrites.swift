@@ -1,3 +1,4 @@
+import VikPlatform
 import VikWire
 
 /// Rewrites, which make progress where a merge into the next level does not fit on the disk. Each commits on its own,

@@ -1,3 +1,4 @@
+import VikPlatform
 import VikWire
 
 /// Merges that free disk space: they drop the data that tombstones hide, and tombstones that no longer hide anything.

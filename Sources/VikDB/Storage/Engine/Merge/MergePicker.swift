@@ -1,3 +1,4 @@
+import VikPlatform
 import VikWire
 
 /// Picks what to merge next. Stateless: the same tables always give the same plan.

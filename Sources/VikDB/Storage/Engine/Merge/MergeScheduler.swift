@@ -1,3 +1,4 @@
+import VikPlatform
 import VikWire
 
 /// Decides which merge runs next: first those that the picker reports as due, then the next step of a sweep.

@@ -1,4 +1,5 @@
 import Glibc
+import VikPlatform
 import VikWire
 
 /// One key range of a ``MergeJob``: reads the tables of its plan, and writes the newest version of each key into new

@@ -1,4 +1,5 @@
 import Synchronization
+import VikPlatform
 import VikWire
 
 extension Engine {

@@ -1,4 +1,5 @@
 import NIOCore
+import VikPlatform
 import VikWire
 
 /// Why a snapshot could not be received.
@@ -24,7 +25,7 @@ package struct SnapshotRecords {
     package private(set) var count: UInt64 = 0
     /// The payload of the cluster's configuration, once its record has been read.
     package private(set) var configuration: [UInt8]?
-    private(set) var tokenCount = 0
+    package private(set) var tokenCount = 0
     private var lastStem: [UInt8] = []
 
     package init(of index: LogIndex) {

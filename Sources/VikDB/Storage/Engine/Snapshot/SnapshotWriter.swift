@@ -1,4 +1,5 @@
 import NIOCore
+import VikPlatform
 import VikWire
 
 /// Writes the records of a snapshot into new tables, which no manifest lists before ``Engine/install(_:at:)``. If the

@@ -1,4 +1,5 @@
 import NIOCore
+import VikPlatform
 import VikWire
 
 /// Hashes the state at one applied index step by step, regardless of later writes: every replicated key that exists,

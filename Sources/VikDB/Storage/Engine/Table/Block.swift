@@ -1,4 +1,5 @@
 import NIOCore
+import VikPlatform
 import VikWire
 
 /// The contents of one block, read and verified. Shared by the block cache and readers on any thread.
@@ -14,7 +15,7 @@ import VikWire
 /// `@unchecked Sendable`: the bytes are never written after `init`, and the other properties are never written after
 /// ``checkEntries()``, which runs before other threads see the block.
 package final class Block: @unchecked Sendable {
-    let bytes: UnsafeRawBufferPointer
+    package let bytes: UnsafeRawBufferPointer
     /// Offset at which the entries end, and number of restarts; both 0 until ``checkEntries()`` has run.
     private(set) var entriesEnd = 0
     private(set) var restartCount = 0

@@ -1,5 +1,6 @@
 import NIOCore
 import Synchronization
+import VikPlatform
 import VikWire
 
 /// Keeps verified data blocks in memory, by table and offset, up to a size limit. Safe on any thread.

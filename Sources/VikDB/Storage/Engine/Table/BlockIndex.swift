@@ -1,3 +1,4 @@
+import VikPlatform
 import VikWire
 
 /// A table's index, or a partition of it, in the form that is kept in memory. Immutable and safe on any thread.

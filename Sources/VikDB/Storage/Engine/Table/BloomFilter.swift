@@ -5,9 +5,9 @@
 /// array of such lines. For a key with hash h and n lines, the line is the high half of the 128-bit product h * n
 /// (Lemire, "Fast Random Integer Generation in an Interval", 2019). The position of bit i of `probes` in the line is
 /// the low 9 bits of `h >> (9 * i)`.
-enum BloomFilter {
+package enum BloomFilter {
     private static let bitsPerKey = 10
-    static let lineBytes = 64
+    package static let lineBytes = 64
     /// Bits that each key sets.
     private static let probes = 6
 

@@ -1,4 +1,5 @@
 import Synchronization
+import VikPlatform
 
 /// The memory for the filters and indexes of all tables. Safe on any thread.
 ///

@@ -1,7 +1,8 @@
 import Glibc
+import VikPlatform
 
 /// Counts the bytes that one thread reads from the files of tables, which is what the block cache did not have.
-final class ReadMeter {
+package final class ReadMeter {
     /// The thread-local slot for the meter that is running.
     private static let slot: pthread_key_t = {
         var key = pthread_key_t()
@@ -20,7 +21,8 @@ final class ReadMeter {
     ///
     /// - Parameter limit: a read that would exceed it throws ``StorageError/wouldWait``.
     /// - Returns: the bytes that `body` has read.
-    static func measure(limit: Int = .max, _ body: () throws(StorageError) -> Void) throws(StorageError) -> Int {
+    package static func measure(limit: Int = .max, _ body: () throws(StorageError) -> Void) throws(StorageError) -> Int
+    {
         let meter = ReadMeter(limit: limit)
         pthread_setspecific(slot, Unmanaged.passUnretained(meter).toOpaque())
         defer { withExtendedLifetime(meter) { _ = pthread_setspecific(slot, nil) } }

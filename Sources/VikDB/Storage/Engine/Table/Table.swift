@@ -1,4 +1,5 @@
 import Synchronization
+import VikPlatform
 import VikWire
 
 /// One finished table (an SSTable), whether its file is open or not. Immutable and safe on any thread.

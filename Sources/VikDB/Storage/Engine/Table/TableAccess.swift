@@ -1,5 +1,5 @@
 /// How a reader gets the blocks that are not in the block cache.
-enum TableAccess: Sendable {
+package enum TableAccess: Sendable {
     /// Reads them from the disk, and caches them.
     case waiting
     /// Likewise, but throws ``StorageError/wouldWait`` unless the table is open and the kernel has them in memory.

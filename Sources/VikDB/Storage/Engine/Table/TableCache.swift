@@ -1,4 +1,5 @@
 import Synchronization
+import VikPlatform
 import VikWire
 
 /// Keeps tables open, within a limit on file descriptors. Safe on any thread.

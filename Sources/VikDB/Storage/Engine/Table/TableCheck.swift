@@ -1,3 +1,4 @@
+import VikPlatform
 import VikWire
 
 /// Reads a whole table and verifies that its layout, index, filter, key order and properties are consistent with each

@@ -1,3 +1,5 @@
+import VikPlatform
+
 /// Walks one table, block by block. Opens it for the first search, and keeps it open.
 final class TableCursor: Cursor {
     private let table: Table

@@ -1,11 +1,12 @@
+import VikPlatform
 import VikWire
 
 /// The file of a finished table. Reads and verifies single blocks, and keeps only the footer in memory. Safe on any
 /// thread.
-struct TableFile: Sendable {
-    let footer: TableFooter
+package struct TableFile: Sendable {
+    package let footer: TableFooter
     /// Size of the file.
-    let bytes: UInt64
+    package let bytes: UInt64
     private let file: any File
 
     /// Reads and verifies the footer.
@@ -13,7 +14,7 @@ struct TableFile: Sendable {
     /// - Parameter metadata: the table's entry in the manifest; nil if it is unknown.
     /// - Throws: ``StorageError/corrupt(path:offset:reason:)`` if the footer is damaged or belongs to another table,
     ///   and ``StorageError/incompatible(path:reason:)`` if this build does not know the version.
-    init(_ file: any File, expecting metadata: TableMetadata?) throws(StorageError) {
+    package init(_ file: any File, expecting metadata: TableMetadata?) throws(StorageError) {
         self.file = file
         bytes = try file.size()
         if let metadata, bytes != metadata.fileBytes {
@@ -32,10 +33,10 @@ struct TableFile: Sendable {
     }
 
     var path: String { file.path }
-    var number: UInt64 { footer.fileNumber }
+    package var number: UInt64 { footer.fileNumber }
 
     /// - Throws: ``StorageError/corrupt(path:offset:reason:)`` if the block is damaged or contradicts `metadata`.
-    func properties(expecting metadata: TableMetadata?) throws(StorageError) -> TableProperties {
+    package func properties(expecting metadata: TableMetadata?) throws(StorageError) -> TableProperties {
         let block = try block(footer.properties, .properties)
         let properties = withExtendedLifetime(block) { TableProperties(block.bytes) }
         guard let properties else { throw block.damaged("the properties have \(block.bytes.count) bytes") }
@@ -48,7 +49,7 @@ struct TableFile: Sendable {
     /// Decodes the handle of a data block, which is the value of its entry in the index.
     ///
     /// - Throws: ``StorageError/corrupt(path:offset:reason:)`` if it has the wrong length.
-    func dataHandle(_ encoded: UnsafeRawBufferPointer) throws(StorageError) -> BlockHandle {
+    package func dataHandle(_ encoded: UnsafeRawBufferPointer) throws(StorageError) -> BlockHandle {
         guard encoded.count == BlockHandle.encodedBytes else {
             throw .corrupt(path: file.path, offset: footer.index.offset, reason: "an index entry has the wrong length")
         }
@@ -61,7 +62,7 @@ struct TableFile: Sendable {
     ///
     /// - Throws: ``StorageError/corrupt(path:offset:reason:)`` if it is damaged or of another kind, and
     ///   ``StorageError/incompatible(path:reason:)`` if this build does not know its compression.
-    func block(_ handle: BlockHandle, _ kind: BlockKind, mayWait: Bool = true) throws(StorageError) -> Block {
+    package func block(_ handle: BlockHandle, _ kind: BlockKind, mayWait: Bool = true) throws(StorageError) -> Block {
         let (stored, compression) = try storedBlock(handle, kind, mayWait: mayWait)
         let block =
             switch compression {
@@ -76,7 +77,7 @@ struct TableFile: Sendable {
     }
 
     /// Reads and verifies a block without decompressing it.
-    func storedBlock(
+    package func storedBlock(
         _ handle: BlockHandle, _ kind: BlockKind, mayWait: Bool = true
     ) throws(StorageError) -> (block: Block, compression: BlockCompression) {
         let count = Int(handle.length) + BlockTrailer.encodedBytes

@@ -1,4 +1,5 @@
 import Synchronization
+import VikPlatform
 import VikWire
 
 /// What stays in memory of a table's Bloom filter, from its first read until it is deleted. Safe on any thread.

@@ -1,10 +1,11 @@
 import NIOCore
+import VikPlatform
 import VikWire
 
 // The structures that surround a table's blocks. See docs/storage-format.md for the full layout.
 
 /// The type of a table block. The checksum covers it, so one kind of block is never mistaken for another.
-enum BlockKind: UInt8 {
+package enum BlockKind: UInt8 {
     case data = 1
     case index = 2
     case filter = 3
@@ -12,12 +13,12 @@ enum BlockKind: UInt8 {
 }
 
 /// Where a block is in its table.
-struct BlockHandle: Equatable {
+package struct BlockHandle: Equatable {
     static let encodedBytes = 12
 
-    var offset: UInt64
+    package var offset: UInt64
     /// Bytes of the contents as they are stored, without the trailer.
-    var length: UInt32
+    package var length: UInt32
 
     /// Offset at which the next block begins.
     var end: UInt64 { offset + UInt64(length) + UInt64(BlockTrailer.encodedBytes) }
@@ -33,7 +34,7 @@ struct BlockHandle: Equatable {
 ///     44     4    version
 ///     48     4    CRC-32 of the preceding 48 bytes
 ///     52     8    magic "VIKTABLE"
-struct TableFooter: Equatable {
+package struct TableFooter: Equatable {
     static let encodedBytes = 60
     /// The version of tables that every build can read.
     static let plainVersion: UInt32 = 2
@@ -60,15 +61,15 @@ struct TableFooter: Equatable {
     /// The version of tables with an archiver's report on its newest full backup.
     static let versionWithBackupReports: UInt32 = 13
     /// The newest version.
-    static let version = versionWithBackupReports
+    package static let version = versionWithBackupReports
     private static let checksummedBytes = 48
-    static let magic: UInt64 = 0x5649_4b54_4142_4c45
+    package static let magic: UInt64 = 0x5649_4b54_4142_4c45
 
-    var index: BlockHandle
-    var filter: BlockHandle
-    var properties: BlockHandle
+    package var index: BlockHandle
+    package var filter: BlockHandle
+    package var properties: BlockHandle
     var fileNumber: UInt64
-    var version: UInt32
+    package var version: UInt32
 
     init(index: BlockHandle, filter: BlockHandle, properties: BlockHandle, fileNumber: UInt64, version: UInt32) {
         self.index = index
@@ -156,16 +157,16 @@ enum BlockTrailer {
 }
 
 /// The properties block of a table: statistics for merges that are not in the manifest.
-struct TableProperties: Equatable, Sendable {
+package struct TableProperties: Equatable, Sendable {
     static let encodedBytes = 40
 
-    var entries: UInt64 = 0
-    var tombstones: UInt64 = 0
+    package var entries: UInt64 = 0
+    package var tombstones: UInt64 = 0
     /// Bytes of all internal keys, and of all values.
-    var keyBytes: UInt64 = 0
-    var valueBytes: UInt64 = 0
+    package var keyBytes: UInt64 = 0
+    package var valueBytes: UInt64 = 0
     /// The highest log index among the entries.
-    var newestIndex: LogIndex = 0
+    package var newestIndex: LogIndex = 0
 
     func write(into buffer: inout ByteBuffer) {
         buffer.writeMultipleIntegers(entries, tombstones, keyBytes, valueBytes, newestIndex.rawValue)

@@ -1,4 +1,5 @@
 import NIOCore
+import VikPlatform
 import VikWire
 
 /// What stays in memory of a table's index, from its first read until it is deleted. Immutable and safe on any thread.

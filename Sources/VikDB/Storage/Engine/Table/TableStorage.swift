@@ -1,6 +1,7 @@
 import Glibc
 import NIOCore
 import Synchronization
+import VikPlatform
 
 /// Creates, opens and removes the tables of one directory, and allocates file numbers. Safe on any thread, but only the
 /// background lane removes tables that have been listed in a manifest.

@@ -1,4 +1,5 @@
 import NIOCore
+import VikPlatform
 import VikWire
 
 /// Writes one table from sorted keys, with one version of each unless it is a history table. Owns the new file until it

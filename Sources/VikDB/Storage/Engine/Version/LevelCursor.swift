@@ -1,3 +1,4 @@
+import VikPlatform
 import VikWire
 
 /// Walks the tables of one level below level 0, which are disjoint and sorted by key. There must be at least one. Keeps

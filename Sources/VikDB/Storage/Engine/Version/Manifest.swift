@@ -1,4 +1,5 @@
 import NIOCore
+import VikPlatform
 import VikWire
 
 /// The manifest in use: an append-only log of version edits, which CURRENT points to. Used only by the background lane.
@@ -6,7 +7,7 @@ import VikWire
 /// A new manifest is created at every startup, after a failed append, and when the old one has grown too long, so
 /// nothing is ever appended after a torn write. It starts with one edit that holds the whole version. Once it is
 /// durable, renaming CURRENT.tmp to CURRENT activates it.
-struct Manifest {
+package struct Manifest {
     /// The minimum number of bytes by which a manifest grows beyond its first edit before it is replaced.
     private static let growthBytes: UInt64 = 256 << 10
     /// The largest manifest that is read, in bytes.
@@ -127,7 +128,7 @@ struct Manifest {
         return file
     }
 
-    static func readAll(_ file: any File) throws(StorageError) -> ByteBuffer {
+    package static func readAll(_ file: any File) throws(StorageError) -> ByteBuffer {
         let size = try file.size()
         guard size <= maxBytes else {
             throw .corrupt(
@@ -140,13 +141,13 @@ struct Manifest {
 /// The contents of CURRENT: which manifest is in use, and how much of it was durable when it took over.
 ///
 ///     magic "VIKCURNT" (8), version (4), manifest number (8), durable bytes (8), CRC-32 of the preceding bytes (4)
-struct CurrentFile: Equatable {
+package struct CurrentFile: Equatable {
     static let encodedBytes = 32
-    static let version: UInt32 = 1
-    static let magic: UInt64 = 0x5649_4b43_5552_4e54
+    package static let version: UInt32 = 1
+    package static let magic: UInt64 = 0x5649_4b43_5552_4e54
 
-    var manifest: UInt64
-    var durableBytes: UInt64
+    package var manifest: UInt64
+    package var durableBytes: UInt64
 
     func write(into buffer: inout ByteBuffer) {
         var encoded = ByteBuffer()
@@ -157,7 +158,7 @@ struct CurrentFile: Equatable {
 
     /// - Throws: ``StorageError/corrupt(path:offset:reason:)`` if the checksum does not match, and
     ///   ``StorageError/incompatible(path:reason:)`` if this build does not know the version.
-    static func read(_ bytes: ByteBuffer, path: String) throws(StorageError) -> CurrentFile {
+    package static func read(_ bytes: ByteBuffer, path: String) throws(StorageError) -> CurrentFile {
         var buffer = bytes
         guard bytes.readableBytes == encodedBytes,
             let (magic, version, manifest, durable, found) = buffer.readMultipleIntegers(

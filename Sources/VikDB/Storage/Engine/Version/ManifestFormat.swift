@@ -1,4 +1,5 @@
 import NIOCore
+import VikPlatform
 import VikWire
 
 /// The header and the records of a manifest.
@@ -9,17 +10,22 @@ import VikWire
 /// A record's checksum covers manifest number, offset, N, durable and payload. `durable` is the offset up to which the
 /// manifest was synced when the record was written. A record without a payload is a *mark*: it only records the durable
 /// offset.
-struct ManifestFormat {
+package struct ManifestFormat {
     static let headerBytes = 24
     static let recordHeaderBytes = 16
-    static let version: UInt32 = 1
-    static let magic: UInt64 = 0x5649_4b4d_414e_4946
+    package static let version: UInt32 = 1
+    package static let magic: UInt64 = 0x5649_4b4d_414e_4946
 
-    let number: UInt64
-    let path: String
+    package let number: UInt64
+    package let path: String
+
+    package init(number: UInt64, path: String) {
+        self.number = number
+        self.path = path
+    }
 
     /// The manifest number in a header, whether or not its checksum matches; nil if the header is cut off.
-    static func number(in bytes: ByteBuffer) -> UInt64? {
+    package static func number(in bytes: ByteBuffer) -> UInt64? {
         bytes.getInteger(at: bytes.readerIndex + 12)
     }
 
@@ -39,12 +45,12 @@ struct ManifestFormat {
     }
 
     /// One record of a manifest.
-    struct Record {
-        var offset: UInt64
+    package struct Record {
+        package var offset: UInt64
         /// The offset up to which the manifest was synced when the record was written.
-        var durable: UInt64
+        package var durable: UInt64
         /// Nil for a mark.
-        var edit: VersionEdit?
+        package var edit: VersionEdit?
     }
 
     /// Applies all edits of a manifest.
@@ -56,7 +62,7 @@ struct ManifestFormat {
     ///   torn.
     /// - Throws: ``StorageError/corrupt(path:offset:reason:)`` if a record that was durable is damaged or missing, and
     ///   ``StorageError/incompatible(path:reason:)`` if this build does not know the version or a field.
-    func replay(
+    package func replay(
         _ bytes: ByteBuffer, durable: UInt64, visit: (Record) -> Void = { _ in }
     ) throws(StorageError) -> (metadata: VersionMetadata, end: UInt64) {
         try checkHeader(bytes)

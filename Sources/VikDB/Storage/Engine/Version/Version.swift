@@ -1,3 +1,4 @@
+import VikPlatform
 import VikWire
 
 /// The live tables at one moment. Immutable and safe on any thread. A view retains its version, and with it the files.

@@ -2,24 +2,24 @@ import NIOCore
 import VikWire
 
 /// The difference between one version and the next: one record of the manifest.
-struct VersionEdit: Equatable, Sendable {
-    struct AddedTable: Equatable, Sendable {
-        var level: Int
-        var table: TableMetadata
+package struct VersionEdit: Equatable, Sendable {
+    package struct AddedTable: Equatable, Sendable {
+        package var level: Int
+        package var table: TableMetadata
     }
 
     /// The new flushed position, if the edit moves it.
-    var flushed: FlushedPosition?
+    package var flushed: FlushedPosition?
     /// The log index of the snapshot that the tables come from, if the edit installs one.
-    var installed: LogIndex?
-    var nextFileNumber: UInt64
+    package var installed: LogIndex?
+    package var nextFileNumber: UInt64
     /// The file numbers of the removed tables.
-    var removed: [UInt64] = []
-    var added: [AddedTable] = []
+    package var removed: [UInt64] = []
+    package var added: [AddedTable] = []
     /// The oldest state that can be read afterwards; history tables that it does not need are removed. Nil removes all
     /// of them, so that an edit which knows nothing of history cannot leave a wrong one behind.
-    var oldest: LogIndex?
-    var addedHistory: [HistoryTable] = []
+    package var oldest: LogIndex?
+    package var addedHistory: [HistoryTable] = []
 }
 
 /// Index and term of the last log entry that the tables fully contain; a restart replays the log from there.

@@ -2,21 +2,21 @@ import VikWire
 
 /// A version as the manifest describes it, after all edits: which tables are live, on which level, and how much of the
 /// log they hold.
-struct VersionMetadata: Equatable, Sendable {
+package struct VersionMetadata: Equatable, Sendable {
     static let levelCount = 7
 
-    private(set) var flushed = FlushedPosition(index: 0, term: 0)
+    package private(set) var flushed = FlushedPosition(index: 0, term: 0)
     /// The log index of the last installed snapshot; 0 if there was none.
-    private(set) var installed: LogIndex = 0
+    package private(set) var installed: LogIndex = 0
     private(set) var nextFileNumber: UInt64 = 1
     /// Level 0 is ordered from the newest table to the oldest, and key ranges overlap. The other levels are ordered by
     /// key, and no two tables of a level share a key.
-    private(set) var levels = [[TableMetadata]](repeating: [], count: VersionMetadata.levelCount)
+    package private(set) var levels = [[TableMetadata]](repeating: [], count: VersionMetadata.levelCount)
 
     /// Nil unless history is kept.
-    private(set) var keptSince: LogIndex?
+    package private(set) var keptSince: LogIndex?
     /// Oldest first.
-    private(set) var history: [HistoryTable] = []
+    package private(set) var history: [HistoryTable] = []
 
     /// The oldest state that tables and memtables hold. Nothing after the flushed index has been discarded yet.
     var oldest: LogIndex { keptSince ?? flushed.index }

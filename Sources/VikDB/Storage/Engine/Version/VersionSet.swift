@@ -1,3 +1,5 @@
+import VikPlatform
+
 /// The current ``Version``, and the manifest that records every change to it. Used only by the background lane.
 ///
 /// Each change takes the same steps: new tables are written and synced, then their directory is synced, then the edit

@@ -1,3 +1,4 @@
+import VikPlatform
 import VikWire
 
 /// One step of a leader's search for due deadlines. Its work is bounded, however many are due or were removed.
@@ -15,7 +16,7 @@ package struct DeadlineScan: Sendable {
         package init() {}
 
         /// Allows for a new deadline at `time`.
-        mutating func rewind(to time: ClusterTime) {
+        package mutating func rewind(to time: ClusterTime) {
             let key = ClusterRecord.deadlines(from: time)
             if key.precedes(all) { all = key }
             if key.precedes(leases) { leases = key }
@@ -37,8 +38,8 @@ package struct DeadlineScan: Sendable {
     /// How long ago the oldest of ``due`` passed.
     package private(set) var lateness: ClusterDuration = .zero
     /// Lower bounds for the first deadline that is not due, and for the first such of a key or a lease.
-    private(set) var next = ClusterTime.never
-    private(set) var nextExpiry = ClusterTime.never
+    package private(set) var next = ClusterTime.never
+    package private(set) var nextExpiry = ClusterTime.never
     /// The start of the next scan. It revisits ``due``, because an entry may leave some of them for later.
     package private(set) var start: Start
 
@@ -66,7 +67,7 @@ package struct DeadlineScan: Sendable {
     }
 
     /// Leaves all but the first `count` deadlines to later entries.
-    mutating func cut(to count: Int) {
+    package mutating func cut(to count: Int) {
         guard count < due.count else { return }
         due.removeLast(due.count - count)
         isCut = true

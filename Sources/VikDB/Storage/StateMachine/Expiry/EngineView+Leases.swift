@@ -1,3 +1,4 @@
+import VikPlatform
 import VikWire
 
 /// Reads the cluster's clock, its idempotency keys and leases.

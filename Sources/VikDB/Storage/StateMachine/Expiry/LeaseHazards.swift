@@ -1,12 +1,13 @@
 import NIOCore
+import VikPlatform
 import VikWire
 
 /// A renewal in the log that is not applied yet.
-struct UnappliedRenewal: Sendable {
-    let index: LogIndex
-    let term: Term
+package struct UnappliedRenewal: Sendable {
+    package let index: LogIndex
+    package let term: Term
     let principal: Principal?
-    let leases: [LeaseID]
+    package let leases: [LeaseID]
 }
 
 /// The result that the renewal with this index and term has if it is committed.
@@ -20,7 +21,7 @@ package struct RenewalPrediction: Sendable {
 /// to succeed (invariant 53).
 ///
 /// The owner must pass every entry after the applied index to ``examine(_:)`` or ``skip(through:)``, in order.
-struct LeaseHazards: Sendable {
+package struct LeaseHazards: Sendable {
     private enum Hazard {
         case revocation(LeaseID)
         /// Even if it lists no lease, it determines the time of later ones.
@@ -32,17 +33,19 @@ struct LeaseHazards: Sendable {
     /// An entry up to here may end any lease.
     private var unknownThrough: LogIndex = 0
 
+    package init() {}
+
     /// Records that the entries up to `index` cannot be examined.
-    mutating func skip(through index: LogIndex) { unknownThrough = index }
+    package mutating func skip(through index: LogIndex) { unknownThrough = index }
 
     /// Forgets applied entries. Later predictions need a view at `index` or beyond.
-    mutating func forget(through index: LogIndex) {
+    package mutating func forget(through index: LogIndex) {
         hazards.removeFirst(hazards.partitioningIndex { $0.index > index })
         unknownThrough = max(unknownThrough, index)
     }
 
     /// - Returns: the entry, if it is a renewal.
-    mutating func examine(_ entry: Entry) -> UnappliedRenewal? {
+    package mutating func examine(_ entry: Entry) -> UnappliedRenewal? {
         do throws(WireError) {
             switch entry.kind {
             case .lease: return try examine(leaseEntry: entry)
@@ -82,7 +85,9 @@ struct LeaseHazards: Sendable {
     }
 
     /// The results of those renewals that are certain to renew all their leases. May wait for the disk.
-    func predict(_ renewals: [UnappliedRenewal], from view: EngineView) throws(StorageError) -> [RenewalPrediction] {
+    package func predict(_ renewals: [UnappliedRenewal], from view: EngineView) throws(StorageError)
+        -> [RenewalPrediction]
+    {
         guard view.index >= unknownThrough else { return [] }
         let ends = try firstPossibleEnds(of: renewals, after: view)
         var predictions: [RenewalPrediction] = []

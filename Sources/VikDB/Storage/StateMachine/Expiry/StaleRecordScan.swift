@@ -1,3 +1,4 @@
+import VikPlatform
 import VikWire
 
 /// One step of a leader's search for stale records: deadlines and lease attachments that their keys no longer have.

@@ -1,4 +1,5 @@
 import NIOCore
+import VikPlatform
 import VikWire
 
 /// Expiring keys and leases. They expire only when an entry is applied, never during a read, flush or merge.

@@ -1,4 +1,5 @@
 import Synchronization
+import VikPlatform
 import VikWire
 
 /// Applies history commands. Runs on the apply lane.

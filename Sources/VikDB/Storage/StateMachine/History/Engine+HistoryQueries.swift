@@ -1,4 +1,5 @@
 import Synchronization
+import VikPlatform
 import VikWire
 
 /// Executes queries about earlier states. Safe on any thread, and may block.

@@ -1,3 +1,4 @@
+import VikPlatform
 import VikWire
 
 /// Reads the cluster's records about its history.

@@ -27,7 +27,7 @@ package struct TimeLabel: Equatable, Sendable {
 
     var bytes: [UInt8] { [UInt8](bigEndian: index.rawValue, time.seconds) }
 
-    init(index: LogIndex, time: UnixTime) {
+    package init(index: LogIndex, time: UnixTime) {
         self.index = index
         self.time = time
     }
@@ -40,7 +40,7 @@ package struct TimeLabel: Equatable, Sendable {
     }
 
     /// Decodes the numbers of the labels that are in use.
-    static func range(_ bytes: some Collection<UInt8>) -> Range<UInt64>? {
+    package static func range(_ bytes: some Collection<UInt8>) -> Range<UInt64>? {
         guard let (first, end) = numberPair(bytes), first <= end else { return nil }
         return first..<end
     }
@@ -48,8 +48,8 @@ package struct TimeLabel: Equatable, Sendable {
 
 /// The first label of a *run*: consecutive time labels that one clock has produced without being set. Times ascend
 /// within a run, but may jump either way from one run to the next.
-struct RunStart: Equatable, Sendable {
-    enum Kind: UInt8, Sendable {
+package struct RunStart: Equatable, Sendable {
+    package enum Kind: UInt8, Sendable {
         case newLeader = 1
         case clockStep = 2
         /// Writes may have happened at any time between the previous run and this one.
@@ -59,8 +59,8 @@ struct RunStart: Equatable, Sendable {
     /// A query reads two labels of each run.
     static let maxCount: Int = 64
 
-    var number: UInt64
-    var kind: Kind
+    package var number: UInt64
+    package var kind: Kind
 }
 
 /// The encoding of the record ``ClusterRecord/labelRuns``.
@@ -70,7 +70,7 @@ extension RunStart {
     }
 
     /// Nil if the encoding is invalid.
-    static func list(in record: some Collection<UInt8>) -> [RunStart]? {
+    package static func list(in record: some Collection<UInt8>) -> [RunStart]? {
         var buffer = ByteBuffer(bytes: record)
         var starts: [RunStart] = []
         while let (number, rawKind) = buffer.readMultipleIntegers(as: (UInt64, UInt8).self) {

@@ -1,3 +1,4 @@
+import VikPlatform
 import VikWire
 
 /// The times that a run covers.
@@ -11,7 +12,7 @@ private struct Run {
 }
 
 /// The state that a time stands for.
-enum TimeResolution: Equatable {
+package enum TimeResolution: Equatable {
     case state(LogIndex)
     /// The last state, provided that no later write is missing.
     case afterLastLabel
@@ -23,13 +24,13 @@ enum TimeResolution: Equatable {
 /// The rule for clocks that are set or differ between leaders, which nodes and archives share (invariant 51).
 extension HistoryTimeline {
     /// Clocks that differ by no more than this count as one.
-    static let tolerance: Duration = .seconds(2)
+    package static let tolerance: Duration = .seconds(2)
 
     /// Adds a label, which begins a run unless it agrees with the last one.
     ///
     /// - Returns: the label as it is stored, and the time of the label before it if it begins a run.
     @discardableResult
-    mutating func append(_ label: TimeLabel, _ cause: LabelCause) throws(StorageError) -> (
+    package mutating func append(_ label: TimeLabel, _ cause: LabelCause) throws(StorageError) -> (
         label: TimeLabel, previousRun: UnixTime?
     ) {
         guard let last = try lastLabel() else {
@@ -72,7 +73,7 @@ extension HistoryTimeline {
     /// The state at the start of the second `time`.
     ///
     /// - Parameter now: the last run has lasted until then, although nothing was written.
-    mutating func resolve(_ time: UnixTime, now: UnixTime? = nil) throws(StorageError) -> TimeResolution {
+    package mutating func resolve(_ time: UnixTime, now: UnixTime? = nil) throws(StorageError) -> TimeResolution {
         var runs = try runs()
         guard let first = runs.first, let last = runs.last else { return .beforeFirstLabel }
         // Labels that are no longer known may have covered any time before those that are.
@@ -105,7 +106,7 @@ extension HistoryTimeline {
     }
 
     /// The times whose labels decide what ``resolve(_:now:)`` returns. Of any others, only their side matters.
-    mutating func decisiveTimes(for time: UnixTime) throws(StorageError) -> ClosedRange<UnixTime> {
+    package mutating func decisiveTimes(for time: UnixTime) throws(StorageError) -> ClosedRange<UnixTime> {
         let runs = try runs()
         guard !runs.contains(where: { $0.covers(time) }) else { return time...time }
         let (earlier, later) = Self.runsAroundGap(at: time, in: runs)
@@ -128,7 +129,7 @@ extension HistoryTimeline {
         return UnixTime(seconds: time.seconds - min(step, time.seconds))
     }
 
-    mutating func candidates(_ states: [LogIndex]) throws(StorageError) -> [CandidateState] {
+    package mutating func candidates(_ states: [LogIndex]) throws(StorageError) -> [CandidateState] {
         var candidates: [CandidateState] = []
         for index in states { candidates.append(CandidateState(index: index, time: try label(of: index)?.time)) }
         return candidates

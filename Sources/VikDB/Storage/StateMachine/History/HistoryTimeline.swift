@@ -1,7 +1,8 @@
+import VikPlatform
 import VikWire
 
 /// Converts between indexes and times, by binary search in the time labels of one view or of an archive.
-struct HistoryTimeline {
+package struct HistoryTimeline {
     /// The numbers of the labels that are kept. Labels are numbered consecutively, in the order of the log.
     private(set) var numbers: Range<UInt64>
     /// Where each run of labels with ascending times begins. There is always one run, even without labels.
@@ -12,7 +13,7 @@ struct HistoryTimeline {
     /// The labels read so far. The searches for the items of a page mostly visit the same ones.
     private var known: [UInt64: TimeLabel] = [:]
 
-    init(_ view: EngineView) throws(StorageError) {
+    package init(_ view: EngineView) throws(StorageError) {
         let numbers = try view.labelRange()
         // Below level 11 all labels form one run.
         let stored = try view.labelRuns() ?? [RunStart(number: 0, kind: .newLeader)]
@@ -28,7 +29,7 @@ struct HistoryTimeline {
     }
 
     /// A timeline in memory, without labels yet.
-    init(endingAt lastIndex: LogIndex) {
+    package init(endingAt lastIndex: LogIndex) {
         numbers = 0..<0
         runStarts = [RunStart(number: 0, kind: .newLeader)]
         view = nil
@@ -41,7 +42,7 @@ struct HistoryTimeline {
         numbers = numbers.lowerBound..<numbers.upperBound + 1
     }
 
-    mutating func beginRun(_ kind: RunStart.Kind, with label: TimeLabel) {
+    package mutating func beginRun(_ kind: RunStart.Kind, with label: TimeLabel) {
         if !numbers.isEmpty { runStarts.append(RunStart(number: numbers.upperBound, kind: kind)) }
         store(label)
     }
@@ -55,7 +56,7 @@ struct HistoryTimeline {
         return label
     }
 
-    mutating func lastLabel() throws(StorageError) -> TimeLabel? {
+    package mutating func lastLabel() throws(StorageError) -> TimeLabel? {
         numbers.isEmpty ? nil : try label(numbers.upperBound - 1)
     }
 
@@ -75,12 +76,12 @@ struct HistoryTimeline {
     }
 
     /// The label of an entry; nil if it has none.
-    mutating func label(of index: LogIndex) throws(StorageError) -> TimeLabel? {
+    package mutating func label(of index: LogIndex) throws(StorageError) -> TimeLabel? {
         let number = try firstNumber(in: numbers) { $0.index > index }
         return number == numbers.lowerBound ? nil : try label(number - 1)
     }
 
-    mutating func firstLabel(after index: LogIndex) throws(StorageError) -> TimeLabel? {
+    package mutating func firstLabel(after index: LogIndex) throws(StorageError) -> TimeLabel? {
         let number = try firstNumber(in: numbers) { $0.index > index }
         return number == numbers.upperBound ? nil : try label(number)
     }

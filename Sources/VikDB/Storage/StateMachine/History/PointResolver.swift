@@ -1,3 +1,4 @@
+import VikPlatform
 import VikWire
 
 /// The result of a ``/VikWire/HistoryQuery``.

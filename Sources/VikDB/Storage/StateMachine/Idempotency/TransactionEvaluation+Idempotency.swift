@@ -1,3 +1,4 @@
+import VikPlatform
 import VikWire
 
 /// Idempotent writes: the result of the first run is stored, and replayed for retries.

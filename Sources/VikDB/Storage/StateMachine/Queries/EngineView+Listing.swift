@@ -1,3 +1,4 @@
+import VikPlatform
 import VikWire
 
 /// Lists the initial state for watchers.
@@ -6,7 +7,7 @@ extension EngineView {
     private static let maxSteps = 256
     private static let skippedPerStep = 64
 
-    func page(_ query: ListingQuery) throws(StorageError) -> ListingPage {
+    package func page(_ query: ListingQuery) throws(StorageError) -> ListingPage {
         var page = try storedPage(query)
         try makeExpiriesRelative(&page.items)
         return page

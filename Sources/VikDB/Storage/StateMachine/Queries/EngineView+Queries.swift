@@ -1,3 +1,4 @@
+import VikPlatform
 import VikWire
 
 /// Clients' reads of keys and ranges, in the present and in the past.

@@ -1,4 +1,5 @@
 import Synchronization
+import VikPlatform
 import VikWire
 
 /// The engine's token records in memory, so that checking a request reads no table. It changes before the entry becomes

@@ -1,5 +1,6 @@
 import NIOCore
 import Synchronization
+import VikPlatform
 import VikWire
 
 /// Applies entries whose effect depends on the current state. Runs on the apply lane.

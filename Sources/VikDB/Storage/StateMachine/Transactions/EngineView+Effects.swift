@@ -1,3 +1,4 @@
+import VikPlatform
 import VikWire
 
 extension EngineView {

@@ -3,7 +3,7 @@ import VikWire
 /// What a request reveals about the work of applying it.
 extension Transaction {
     /// An upper bound for the keys that it reads, whichever branch is taken.
-    func maxKeysRead(with reads: TransactionReads?) -> Int {
+    package func maxKeysRead(with reads: TransactionReads?) -> Int {
         let level = Level.newest
         var keys = conditions.reduce(0) { $0 + ($1.end == nil ? 1 : level.maxRangeKeys) }
         for operation in [then, otherwise].joined() {
@@ -31,11 +31,11 @@ extension Transaction {
 }
 
 extension Transaction.Operation {
-    var isTouch: Bool { if case .touch = self { true } else { false } }
+    package var isTouch: Bool { if case .touch = self { true } else { false } }
 
     /// Nil unless this deletes a range that can hold more than its first key. etcd's routes delete a single key as a
     /// range, so that a missing one causes no event.
-    var rangeOfManyKeys: KeyRange? {
+    package var rangeOfManyKeys: KeyRange? {
         guard case .deleteRange(let start, let end, _) = self else { return nil }
         let holdsOneKey = end.count == start.count + 1 && end.last == 0 && end.starts(with: start)
         return holdsOneKey ? nil : KeyRange(start: start, end: end)

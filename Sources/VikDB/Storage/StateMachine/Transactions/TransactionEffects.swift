@@ -17,7 +17,7 @@ import VikWire
 ///     0      2    number of puts and increments, then for each: created (8), writes (8), kind of expiry (1), and the
 ///                 TTL in milliseconds or the lease (8) unless that kind is 0
 ///     0      2    number of increments, then for each its result (8)
-struct TransactionEffects: Equatable {
+package struct TransactionEffects: Equatable {
     private static let layout: UInt8 = 1
     private static let layoutWithMetadata: UInt8 = 3
     private static let layoutWithEtcdIDs: UInt8 = 4
@@ -29,7 +29,7 @@ struct TransactionEffects: Equatable {
     }
 
     /// Replaces a record of at least ``largeBytes`` on a full disk. Watchers cannot resume before its entry.
-    static let trimmed: [UInt8] = [2]
+    package static let trimmed: [UInt8] = [2]
     static let largeBytes = 1_024
 
     /// The lowest level at which this record can exist.
@@ -42,18 +42,18 @@ struct TransactionEffects: Equatable {
         }
     }
 
-    var outcome = Decision.Outcome.then
+    package var outcome = Decision.Outcome.then
     /// The keys of each range that was deleted.
-    var deletions: [[[UInt8]]] = []
+    package var deletions: [[[UInt8]]] = []
     /// The metadata of the key after each put and increment; empty if it was not recorded.
-    var puts: [KeyMetadata] = []
-    var numbers: [Int64] = []
+    package var puts: [KeyMetadata] = []
+    package var numbers: [Int64] = []
 
     /// The effects of a transaction without a record.
     init() {}
 
     /// Returns nil unless the bytes are valid in the layout that this build knows.
-    init?(_ stored: UnsafeRawBufferPointer) {
+    package init?(_ stored: UnsafeRawBufferPointer) {
         var bytes = ByteBuffer(bytes: stored)
         guard let (layout, outcome, count) = bytes.readMultipleIntegers(as: (UInt8, UInt8, UInt16).self),
             [Self.layout, Self.layoutWithMetadata, Self.layoutWithEtcdIDs].contains(layout),

@@ -1,3 +1,4 @@
+import VikPlatform
 import VikWire
 
 /// Chooses the branch of a transaction.

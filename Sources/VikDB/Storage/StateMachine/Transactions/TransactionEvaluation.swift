@@ -1,3 +1,4 @@
+import VikPlatform
 import VikWire
 
 /// Evaluates one entry against the state before it, and collects its writes. Used by the apply lane.

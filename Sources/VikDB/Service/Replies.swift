@@ -1,13 +1,13 @@
 import Synchronization
 
 /// The outcome of one request. Each kind of request has its own type of outcome, so it cannot get another's.
-package struct Reply<Outcome: Sendable>: Sendable {
-    package var requestID: UInt64
-    package var outcome: Outcome
+public struct Reply<Outcome: Sendable>: Sendable {
+    public var requestID: UInt64
+    public var outcome: Outcome
     /// Set for a write that took longer than `NodeOptions.slowThreshold`.
-    package var stages: WriteStages?
+    public var stages: WriteStages?
 
-    package init(requestID: UInt64, outcome: Outcome, stages: WriteStages? = nil) {
+    @inlinable public init(requestID: UInt64, outcome: Outcome, stages: WriteStages? = nil) {
         self.requestID = requestID
         self.outcome = outcome
         self.stages = stages
@@ -15,9 +15,9 @@ package struct Reply<Outcome: Sendable>: Sendable {
 }
 
 /// Receives replies in batches, on the node's threads. A sink must return quickly, so it hands them to its own loop.
-package final class ReplySink<Outcome: Sendable>: Sendable {
-    package let deliver: @Sendable ([Reply<Outcome>]) -> Void
-    fileprivate let abandoned: AbandonedRequests?
+public final class ReplySink<Outcome: Sendable>: Sendable {
+    public let deliver: @Sendable ([Reply<Outcome>]) -> Void
+    public let abandoned: AbandonedRequests?
 
     package init(abandoned: AbandonedRequests? = nil, _ deliver: @escaping @Sendable ([Reply<Outcome>]) -> Void) {
         self.abandoned = abandoned
@@ -27,12 +27,14 @@ package final class ReplySink<Outcome: Sendable>: Sendable {
 
 /// The ids of requests that have no reply yet, and whose clients no longer wait for one. Queues reject those instead
 /// of serving them. Thread-safe.
-package final class AbandonedRequests: Sendable {
-    fileprivate let ids = Mutex<Set<UInt64>>([])
+public final class AbandonedRequests: Sendable {
+    private let ids = Mutex<Set<UInt64>>([])
 
     package init() {}
 
     package var count: Int { ids.withLock(\.count) }
+
+    public func contains(_ requestID: UInt64) -> Bool { ids.withLock { $0.contains(requestID) } }
 
     package func insert(_ requestID: UInt64) { ids.withLock { _ = $0.insert(requestID) } }
 
@@ -41,23 +43,22 @@ package final class AbandonedRequests: Sendable {
 }
 
 /// The recipient of a reply: a sink, and the id that identifies the request to that sink.
-package struct Caller<Outcome: Sendable>: Sendable {
-    package let requestID: UInt64
-    package let sink: ReplySink<Outcome>
+public struct Caller<Outcome: Sendable>: Sendable {
+    public let requestID: UInt64
+    public let sink: ReplySink<Outcome>
 
-    package init(_ sink: ReplySink<Outcome>, requestID: UInt64) {
+    @inlinable public init(_ sink: ReplySink<Outcome>, requestID: UInt64) {
         self.requestID = requestID
         self.sink = sink
     }
 
     /// Whether the client no longer waits for the reply.
-    package var hasLeft: Bool {
-        guard let abandoned = sink.abandoned else { return false }
-        return abandoned.ids.withLock { $0.contains(requestID) }
+    @inlinable public var hasLeft: Bool {
+        sink.abandoned?.contains(requestID) ?? false
     }
 
     /// Replies at once, not in a batch.
-    package func deliver(_ outcome: Outcome) {
+    @inlinable public func deliver(_ outcome: Outcome) {
         sink.deliver([Reply(requestID: requestID, outcome: outcome)])
     }
 }

@@ -3,7 +3,7 @@ import NIOCore
 /// Where a leader's write spent its time.
 ///
 /// A class, so that the replies that come without one stay small.
-package final class WriteStages: Sendable {
+public final class WriteStages: Sendable {
     /// Until it was proposed: without a leader it waits for one.
     package let queue: TimeAmount
     /// Until its entry was durable here, or committed by others if that came first.

@@ -23,7 +23,7 @@ struct RaftLog {
     }
 
     /// The memory of an entry besides its bytes. The cache may have twice as many slots as entries.
-    private static let slotBytes: UInt64 = UInt64(2 * MemoryLayout<Cached>.stride)
+    private static let slotBytes = UInt64(2 * MemoryLayout<Cached>.stride)
     /// The memory of a buffer besides its capacity: its object, and the allocator's headers.
     private static let bufferBytes: Int = 128
     /// No receive buffer is larger. The spare pages of a larger buffer are never written, so they take no memory.

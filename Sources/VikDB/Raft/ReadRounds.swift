@@ -24,7 +24,7 @@ struct ReadRounds {
     private var inFlight: Deque<Round> = []
     /// The number of the newest round; 0 if none has begun.
     private(set) var newest: UInt64 = 0
-    private var pacer: ReadPacer = ReadPacer()
+    private var pacer = ReadPacer()
     /// The reads that the next round will confirm.
     private var waiting: [Read] = []
 

@@ -169,7 +169,7 @@ package final class WaitingNode: KeyValueService {
     private let nodeName: String
     package let tokens: any TokenDirectory = TokenRegistry()
     package let cutoffs: any HistoryCutoffSource = HistoryCutoffRegistry()
-    package let gatewayMetrics: GatewayMetrics = GatewayMetrics()
+    package let gatewayMetrics = GatewayMetrics()
 
     /// - Parameter nodeName: `-node-id`.
     package init(nodeName: String) {

@@ -150,7 +150,7 @@ package struct OwnMember: Sendable {
 }
 
 extension AddressSource {
-    fileprivate static let cluster: AddressSource = AddressSource(name: "-cluster")
+    fileprivate static let cluster = AddressSource(name: "-cluster")
 
     /// The address that the cluster has recorded for a member.
     fileprivate static func record(of nodeName: String, at address: HostPort) -> AddressSource {

@@ -19,7 +19,7 @@ final class RcloneStorage: ArchiveStorage {
     /// The directory of the batch that is being downloaded, so that a signal can remove it.
     private static let downloadDirectory: Mutex<String?> = Mutex(nil)
     /// With these pauses, the attempts at one read span about eight seconds.
-    private static let backoff: ExponentialBackoff = ExponentialBackoff(first: .milliseconds(500), longest: .seconds(4))
+    private static let backoff = ExponentialBackoff(first: .milliseconds(500), longest: .seconds(4))
     /// How rclone can open its standard input as a file.
     private static let standardInput: String = ":local,copy_links:/proc/self/fd/0"
 

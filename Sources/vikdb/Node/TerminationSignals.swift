@@ -8,7 +8,7 @@ import VikDB
 /// ``wait(whenHungUp:)`` and ``restoreDefaults()`` on the main thread; ``end()`` is safe on any thread.
 struct TerminationSignals: Sendable {
     private static let stopSignals = SignalSet([SIGTERM, SIGINT])
-    private static let awaitedSignals: SignalSet = SignalSet([SIGTERM, SIGINT, SIGHUP])
+    private static let awaitedSignals = SignalSet([SIGTERM, SIGINT, SIGHUP])
     /// How often the thread that watches a startup step checks whether the step is over.
     private static let pollInterval: TimeAmount = .milliseconds(20)
 

@@ -5,7 +5,7 @@ import VikWire
 /// Decides when a leader with a ``Weakness`` tries to hand over leadership, and to whom (invariant 46).
 struct HandoverPolicy {
     private var weaknesses: LeaderWeaknesses
-    private var successors: SuccessorRotation = SuccessorRotation()
+    private var successors = SuccessorRotation()
     /// The shortest times between two attempts.
     private let pauseOnFullDisk: NodeDuration
     private let usualPause: NodeDuration

@@ -6,7 +6,7 @@ import VikWire
 /// propose an entry, and this type knows when either may take its next step.
 struct ExpirySchedule {
     var time = Timekeeper()
-    var cleanup: CleanupSchedule = CleanupSchedule()
+    var cleanup = CleanupSchedule()
     /// Whether a tick has passed, or a scan or its entry has finished, since ``noteStepTaken()``.
     private(set) var isStepDue: Bool = false
     /// The tick at which the last scan for deadlines finished.

@@ -11,7 +11,7 @@ struct HistoryUpkeep {
     let wallClock: (() -> UnixTime)?
     /// A clock that nobody sets, and that also runs while the machine is suspended.
     let steadyClock: () -> MonotonicInstant
-    var labels: LabelSchedule = LabelSchedule()
+    var labels = LabelSchedule()
     /// Clock steps up to this entry were logged before the last start.
     let replayedThrough: LogIndex
     /// The result of the last lookup; nil while no history is kept.

@@ -3,7 +3,7 @@ import VikWire
 /// The members that the transport dials: those that this node knows, and provisional ones that its log does not name
 /// yet.
 struct DialList {
-    var provisional: ProvisionalPeers = ProvisionalPeers()
+    var provisional = ProvisionalPeers()
     /// The list that the transport was last given.
     private var current: [Member]?
 

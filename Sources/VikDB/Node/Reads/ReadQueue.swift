@@ -14,7 +14,7 @@ struct ReadQueue {
     private let firstContext: UInt64
     /// The number of the newest request.
     private var newest: UInt64 = 0
-    private var pacer: ReadPacer = ReadPacer()
+    private var pacer = ReadPacer()
     /// The number of the request that `joins` wait for.
     private var requestOfJoins: UInt64 = 0
     /// Whether a request that will return the commit index is in flight. The next tick clears this in case it is lost.

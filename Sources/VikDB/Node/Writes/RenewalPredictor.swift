@@ -20,7 +20,7 @@ struct RenewalPredictor {
     private var term: Term = 0
     /// The last entry that ``hazards`` covers.
     private var examined: LogIndex = 0
-    private var hazards: LeaseHazards = LeaseHazards()
+    private var hazards = LeaseHazards()
     /// The renewals that no job has taken yet, and the results that await their commit. Both are in log order.
     private var waiting: Deque<UnappliedRenewal> = []
     private var predictions: Deque<RenewalPrediction> = []

@@ -91,7 +91,7 @@ struct ArchiveSchedule {
     private let options: ArchiveOptions
     private var phase: Phase = .locating
     private var shutdown: Shutdown = .notRequested
-    private var pauses: Pauses = Pauses()
+    private var pauses = Pauses()
     /// Grows whenever the schedule starts over.
     private(set) var generation: Int = 0
     /// No node has the entry after this one any more.

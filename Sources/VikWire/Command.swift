@@ -11,7 +11,7 @@ import NIOCore
 ///     1      2    key length (1...4096)
 ///     3      4    value length (0 for a delete)
 ///     7      …    key, value
-package enum Command {
+public enum Command {
     package static let headerBytes = 4
     package static let operationHeaderBytes = 7
     package static let putKind: UInt8 = 1
@@ -174,14 +174,11 @@ extension Command {
     ///   - valueBytes: the length of the value, in bytes.
     ///   - writeValue: appends exactly that many bytes.
     /// - Throws: Any error thrown by `writeValue`.
-    package static func put<Failure: Error>(
+    @inlinable public static func put<Failure: Error>(
         key: RawSpan, valueBytes: Int, _ writeValue: (inout OutputSpan<UInt8>) throws(Failure) -> Void
     ) throws(Failure) -> ByteBuffer {
-        let start = headerBytes + operationHeaderBytes + key.byteCount
-        var buffer = ByteBufferAllocator().buffer(capacity: start + valueBytes)
-        writeHeader(operationCount: 1, into: &buffer)
-        writePut(key: key, value: RawSpan(), into: &buffer)
-        buffer.setInteger(UInt32(valueBytes), at: headerBytes + valueLengthOffset)
+        var buffer = putWithoutValue(key: key, valueBytes: valueBytes)
+        let start = buffer.readableBytes
         try buffer.writeWithUnsafeMutableBytes(minimumWritableBytes: valueBytes) { space throws(Failure) in
             let space = UnsafeMutableRawBufferPointer(rebasing: space.prefix(valueBytes))
             return try space.withMemoryRebound(to: UInt8.self) { space throws(Failure) in
@@ -191,6 +188,16 @@ extension Command {
             }
         }
         precondition(buffer.readableBytes == start + valueBytes, "the value must have the declared length")
+        return buffer
+    }
+
+    /// Everything that precedes the value, in a buffer with room for it.
+    @usableFromInline static func putWithoutValue(key: RawSpan, valueBytes: Int) -> ByteBuffer {
+        let capacity = headerBytes + operationHeaderBytes + key.byteCount + valueBytes
+        var buffer = ByteBufferAllocator().buffer(capacity: capacity)
+        writeHeader(operationCount: 1, into: &buffer)
+        writePut(key: key, value: RawSpan(), into: &buffer)
+        buffer.setInteger(UInt32(valueBytes), at: headerBytes + valueLengthOffset)
         return buffer
     }
 

@@ -1,3 +1,4 @@
+import VikRaft
 import VikService
 import VikWire
 

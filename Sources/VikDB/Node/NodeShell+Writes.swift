@@ -49,12 +49,13 @@ extension NodeShell {
     /// Why the node accepts no such write, however short its queue is.
     func rejectionOfWrite(_ proposal: Proposal, _ class: WriteCost.Class) -> Rejection? {
         if phase != .running { return .stopping }
+        let standing = standing
         if standing.isRemoved { return .removed }
         if !core.isLeader, let leader = leaderHello, !awaitsLeader(proposal) {
             return rejection(atFollower: proposal, leader: leader.apiAddress)
         }
         // Until its log has a configuration, a node does not know the level.
-        if !level.allows(proposal), core.configuration != nil { return .notEnabled }
+        if let level = standing.level, !level.allows(proposal) { return .notEnabled }
         if isOutOfSpace(for: proposal, `class`) { return .diskFull }
         if `class`.hasPriority { return nil }
         let isEngineFarBehind = applier.stage.lag >= options.maxQueueTime && applied < core.applicable

@@ -26,7 +26,7 @@ package final class NodeShell {
 
     package internal(set) var core: RaftCore { didSet { knownStanding = nil } }
     /// Caches ``standing``, which every request needs, because computing it copies the core.
-    private var knownStanding: (isRemoved: Bool, mayServeReads: Bool)?
+    private var knownStanding: RaftCore.Standing?
     var now: NodeInstant = .start
     /// The tick of the last input other than a tick or a heartbeat.
     private var activeAt: NodeInstant = .start
@@ -161,9 +161,9 @@ package final class NodeShell {
     package func violatedAdmissionInvariant() -> String? { admission.violatedInvariant() }
 
     /// What the membership allows this node to do for clients.
-    var standing: (isRemoved: Bool, mayServeReads: Bool) {
+    var standing: RaftCore.Standing {
         if let knownStanding { return knownStanding }
-        let standing = (core.isRemoved, core.mayServeReads)
+        let standing = core.standing
         knownStanding = standing
         return standing
     }

@@ -101,6 +101,18 @@ extension RaftCore {
         return !newest.configuration.members.contains { $0.id == id } && !isAdded(id, after: newest.index)
     }
 
+    /// What the admission of each request depends on.
+    package struct Standing {
+        package let isRemoved: Bool
+        package let mayServeReads: Bool
+        /// Nil until the log has a configuration.
+        package let level: Level?
+    }
+
+    package var standing: Standing {
+        Standing(isRemoved: isRemoved, mayServeReads: mayServeReads, level: configuration?.level)
+    }
+
     /// Called once every founder has reported an empty store. This node may now vote, and bootstraps the cluster if it
     /// is elected.
     ///

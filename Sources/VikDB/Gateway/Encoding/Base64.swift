@@ -79,12 +79,15 @@ package enum Base64 {
     private static func decodeLine(_ text: Span<UInt8>, _ alphabet: Alphabet) throws(Failure) -> [UInt8] {
         let count = try decodedCount(text)
         var failure: Failure?
-        let bytes = [UInt8](capacity: count) { output in
+        // `init(capacity:initializingWith:)` would look up the type of the array's storage on each call.
+        let bytes = [UInt8](unsafeUninitializedCapacity: count) { buffer, initializedCount in
+            var output = OutputSpan(buffer: buffer, initializedCount: 0)
             do throws(Failure) {
                 try decode(text, alphabet, into: &output)
             } catch {
                 failure = error
             }
+            initializedCount = output.finalize(for: buffer)
         }
         if let failure { throw failure }
         return bytes

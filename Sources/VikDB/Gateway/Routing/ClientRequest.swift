@@ -75,12 +75,13 @@ final class ClientRequest {
         from address: @autoclosure () -> SocketAddress?, _ host: any RequestHost
     ) throws(HTTPFailure) {
         let (target, authority) = try RequestTarget.originForm(target)
+        let options = host.options
         let endpoint: Endpoint
         if method == .other, fields.source.isPreflight, fields.source.origin != nil {
             endpoint = EndpointTable.preflight
-            handler = try endpoint.parse(Span(), Span(), host.options.limits)
+            handler = try endpoint.parse(Span(), Span(), options.limits)
         } else {
-            (endpoint, handler) = try dialect.route(method, target, fields, host)
+            (endpoint, handler) = try dialect.route(method, target, fields, options.limits, host)
         }
         self.endpoint = endpoint
         self.method = method
@@ -89,9 +90,9 @@ final class ClientRequest {
         authenticator = host.authenticator
         let hasToken = fields.authorization != nil && host.authenticator.isInUse
         // Clients drop their credentials at a redirect, and may be unable to send a raw value again.
-        let hasRawBody = endpoint.body?(host.options.limits).isJSON == false
+        let hasRawBody = endpoint.body?(options.limits).isJSON == false
         let isNeverRedirected = hasToken || hasRawBody || endpoint.traits.contains(.isNeverRedirected)
-        let forwardsByDefault = hasToken || host.options.forwardsWrites
+        let forwardsByDefault = hasToken || options.forwardsWrites
         context = RequestContext(
             LeaderRedirect.Request(target: target, host: authority ?? fields.host), fields,
             acceptsSessions: dialect.acceptsSessions,

@@ -31,18 +31,19 @@ enum Dialect: CaseIterable {
     /// - Throws: an error response if the path is unknown, does not support the method, or has invalid parameters.
     @inline(__always)
     func route(
-        _ method: RequestMethod, _ target: String, _ fields: RequestFields, _ host: any RequestHost
+        _ method: RequestMethod, _ target: String, _ fields: RequestFields, _ limits: GatewayLimits,
+        _ host: any RequestHost
     ) throws(HTTPFailure) -> (endpoint: Endpoint, handler: any RequestHandler) {
         switch self {
         case .native:
             if fields.acceptsHTML, EndpointTable.isRoot(method, target) {
-                return try EndpointTable.find(method, Document.pagePath, hasBody: false, host.options.limits)
+                return try EndpointTable.find(method, Document.pagePath, hasBody: false, limits)
             }
-            return try EndpointTable.find(method, target, hasBody: fields.hasBody, host.options.limits)
+            return try EndpointTable.find(method, target, hasBody: fields.hasBody, limits)
         case .etcd:
             host.service.gatewayMetrics.observeEtcdRequest()
             let endpoint = try EtcdRoutes.find(method, target)
-            return (endpoint, try endpoint.parse(Span(), Span(), host.options.limits))
+            return (endpoint, try endpoint.parse(Span(), Span(), limits))
         }
     }
 

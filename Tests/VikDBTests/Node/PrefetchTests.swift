@@ -84,6 +84,27 @@ import VikWire
         #expect(isProposedAtOnce())
     }
 
+    /// The last three read more than may be read ahead, which must not hold up the range delete that blocks them.
+    @Test func transactionsThatShareAKeyAreReadTogetherButKeepTheirOrder() throws {
+        let node = try Self.coldNode(cacheBytes: 64 << 10)
+        node.holdsPrefetch = true
+        var proposals = (0..<4).map { number in
+            let keys = Self.keys.dropFirst(20 * number).prefix(20)
+            let gets = TransactionReads(then: keys.map { .init(key: $0, place: 0) }, maxBytes: 1 << 20)
+            return Proposal(Transaction(then: [.put(key: [1], value: [])]), reads: gets)
+        }
+        proposals.insert(Proposal(Transaction(then: [.deleteRange(start: [1], end: [2], limit: nil)])), at: 1)
+        let writes = proposals.map { node.propose($0) }
+        node.run(.log)
+        #expect(node.waitingJobs(.prefetch) == 4)
+        while node.waitingJobs(.prefetch) > 1 { node.runNewest(.prefetch) }
+        node.run(.log, .apply)
+        #expect(writes.allSatisfy { node.outcome(of: $0) == nil })
+        node.run(.prefetch, .log, .apply)
+        let versions = writes.compactMap { node.version(of: $0) }
+        #expect(versions.count == writes.count && versions == versions.sorted())
+    }
+
     @Test func bytesThatARangeDeleteHasReadTakeRoomInTheWindow() throws {
         let node = try Self.coldNode()
         node.tick(300)

@@ -130,8 +130,10 @@ struct FairQueue {
     /// The latest start of any turn taken. A flow that was idle starts here, so it gains nothing from its pause.
     private var virtualTime = 0.0
     private(set) var count = 0
-    /// The totals of ``WriteCost/inQueue`` and of ``WriteCost/readBytes``.
+    /// The total of ``WriteCost/inQueue``.
     private(set) var cost = 0
+    /// The total of ``WriteCost/readBytes``. Blocked writes do not count, or they could keep their own blocker from
+    /// being prefetched.
     private(set) var readBytes: Int = 0
 
     var isEmpty: Bool { count == 0 }
@@ -159,7 +161,7 @@ struct FairQueue {
         let isBlocked = order.add(number, write.proposal)
         touches.add(number, write)
         join(number, write, wasBlocked: isBlocked)
-        if !isBlocked { makeReady(number) }
+        if !isBlocked || write.cost.prefetchesOutOfOrder { makeReady(number) }
     }
 
     /// Chooses the next write of the `open` groups. It keeps blocking later writes to its keys until the caller
@@ -216,7 +218,8 @@ struct FairQueue {
         }
     }
 
-    /// Gives a write that was prefetched a turn at its real cost, unless it has been removed or requeued.
+    /// Gives a write that was prefetched a turn at its real cost, unless it has been removed or requeued. If it is
+    /// blocked, it gets that turn later.
     mutating func requeue(_ number: UInt64, measured work: MeasuredWork) {
         guard let (estimated, flow, _) = writes[number], estimated.cost.needsPrefetch else { return }
         writes[number] = nil
@@ -227,7 +230,7 @@ struct FairQueue {
         trim(flow)
         write.cost = write.cost.corrected(by: work)
         join(number, write, wasBlocked: true)
-        makeReady(number)
+        if !order.isBlocked(number) { makeReady(number) }
     }
 
     mutating func removeOldest() -> ClientWrite { remove(oldestNumber) }
@@ -277,10 +280,14 @@ struct FairQueue {
     mutating func remove(_ number: UInt64) -> ClientWrite {
         let (write, flow, _) = writes.removeValue(forKey: number)!
         account(write, in: flow, sign: -1)
+        if !order.isBlocked(number) { readBytes -= write.cost.readBytes }
         touches.remove(number, write)
         trim(flow)
         while oldestNumber < nextNumber, writes[oldestNumber] == nil { oldestNumber += 1 }
-        for unblocked in order.remove(number) { makeReady(unblocked) }
+        for unblocked in order.remove(number) {
+            let hasGotTurn = self[unblocked].cost.prefetchesOutOfOrder
+            if !hasGotTurn { makeReady(unblocked) }
+        }
         if isEmpty { startAfresh() }
         return write
     }
@@ -319,7 +326,6 @@ struct FairQueue {
     private mutating func account(_ write: ClientWrite, in flow: Flow, sign: Int) {
         count += sign
         cost += sign * write.cost.inQueue
-        readBytes += sign * write.cost.readBytes
         flow.share.change(by: sign, write)
         tokens[flow.key.token, default: Share()].change(by: sign, write)
         if tokens[flow.key.token]?.count == 0 { tokens[flow.key.token] = nil }
@@ -327,7 +333,8 @@ struct FairQueue {
 
     /// A write that was blocked regains its position, or each write to a popular key would wait for the whole flow.
     private mutating func makeReady(_ number: UInt64) {
-        let flow = writes[number]!.flow
+        let (write, flow, _) = writes[number]!
+        readBytes += write.cost.readBytes
         let position = flow.ready.partitioningIndex { $0 >= number }
         flow.ready.insert(number, at: position)
         schedule(flow)
@@ -348,6 +355,7 @@ struct FairQueue {
     func violatedInvariant() -> String? {
         guard !isEmpty || !writes.isEmpty else { return nil }
         let costOfWrites = writes.values.reduce(0) { $0 + $1.write.cost.inQueue }
+        let readBytesOfWrites = writes.reduce(0) { $0 + (order.isBlocked($1.key) ? 0 : $1.value.write.cost.readBytes) }
         let costOfFlows = flows.values.reduce(0) { $0 + $1.share.cost }
         let costOfTokens = tokens.values.reduce(0) { $0 + $1.cost }
         let readyFlowsHaveTurns = flows.values.allSatisfy { $0.ready.isEmpty || $0.isScheduled }
@@ -358,6 +366,7 @@ struct FairQueue {
         return firstViolated([
             ("count is the number of writes", count == writes.count),
             ("cost is that of the writes", cost == costOfWrites),
+            ("readBytes is that of the writes that are not blocked", readBytes == readBytesOfWrites),
             ("the shares of flows, and of tokens, add up", costOfFlows == cost && costOfTokens == cost),
             ("the oldest write is in the queue", writes[oldestNumber] != nil),
             ("a flow with a ready write has a turn", readyFlowsHaveTurns),

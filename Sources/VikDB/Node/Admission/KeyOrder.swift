@@ -77,11 +77,14 @@ struct KeyOrder {
     /// The last write of each key, by the key's hash.
     private var lastWriters: [UInt64: Write] = [:]
 
+    /// - Parameter number: of a write that has not been removed.
+    func isBlocked(_ number: UInt64) -> Bool { writes[number]!.blockers > 0 }
+
     /// These writes and all that block them, directly or not, in ascending order. If one is blocked, this visits every
     /// write, since writes do not list their blockers.
     func includingBlockers(_ numbers: [UInt64]) -> [UInt64] {
         var found = Set(numbers)
-        let isAnyBlocked = numbers.contains { writes[$0]!.blockers > 0 }
+        let isAnyBlocked = numbers.contains(where: isBlocked)
         if isAnyBlocked {
             // A write blocks only later ones, so one pass from the newest to the oldest finds indirect blockers too.
             for number in writes.keys.sorted(by: >) {

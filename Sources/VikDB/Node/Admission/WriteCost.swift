@@ -44,6 +44,9 @@ struct WriteCost {
     /// Whether it renews leases, so that expiry must not overtake it.
     var isRenewal: Bool { self.class == .renewal }
     var extendsLifetimes: Bool { isRenewal || touchesKeys }
+    /// Whether its prefetch may overtake earlier writes to its keys. Otherwise writes that share one key would wait for
+    /// the disk one after another. But what a touch or a range delete costs depends on those writes.
+    var prefetchesOutOfOrder: Bool { needsPrefetch && self.class == .small && !touchesKeys }
     /// What it takes of the ``WriteWindow``. Its reads take nothing of the pace, since they cause no flush or merge.
     var inWindow: Int { max(amount, readBytes) }
     /// What it takes of the room in a ``FairQueue``.

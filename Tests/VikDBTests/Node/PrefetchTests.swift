@@ -14,10 +14,12 @@ import VikWire
 
     /// A standalone node that has ``keys`` in a table, each in a block of its own, and none in the cache.
     private static func coldNode(
-        cacheBytes: Int = EngineOptions().blockCacheBytes, _ lifetime: (ShellHarness) -> Lifetime = { _ in .unlimited }
+        cacheBytes: Int = EngineOptions().blockCacheBytes, compression: BlockCompression = .none,
+        _ lifetime: (ShellHarness) -> Lifetime = { _ in .unlimited }
     ) throws -> ShellHarness {
         var engineOptions = EngineOptions()
         engineOptions.blockCacheBytes = cacheBytes
+        engineOptions.compression = compression
         let node = try ShellHarness(options: NodeOptions(), engineOptions: engineOptions)
         let value = [UInt8](repeating: 7, count: 5_000)
         let lifetime = lifetime(node)
@@ -114,6 +116,13 @@ import VikWire
         _ = node.put("bulk", bytes: 50_000)
         node.run(.log)
         #expect(node.core.lastIndex == last)
+    }
+
+    @Test func compressedBlocksCountAtTheirFullSize() throws {
+        let node = try Self.coldNode(compression: .zlib)
+        let delete = Proposal(Transaction(then: [.deleteRange(start: [0], end: [], limit: nil)]))
+        let work = try #require(try node.engine.view().trialRun(of: delete))
+        #expect(work.readBytes > 300 * 5_000)
     }
 
     @Test func wholeRangeOfALoggedEntryIsReadAhead() throws {

@@ -171,6 +171,7 @@ extension Block {
         guard rawBytes <= BlockCompression.maxRawBytes, ChunkDecompressor.canInflate(stream.count, to: rawBytes) else {
             throw damaged("a compressed block of \(bytes.count) bytes says that it holds \(rawBytes)")
         }
+        try ReadMeter.count(max(rawBytes - bytes.count, 0))
         let raw = UnsafeMutableRawBufferPointer.allocate(byteCount: rawBytes, alignment: 8)
         let block = Block(adopting: raw.baseAddress!, count: rawBytes, path: path, offset: offset)
         // The state for decompression is small, so setting it up for each block costs little.

@@ -1,7 +1,8 @@
 import Glibc
 import VikPlatform
 
-/// Counts the bytes that one thread reads from the files of tables, which is what the block cache did not have.
+/// Counts the bytes that one thread reads from the files of tables, which is what the block cache did not have. A
+/// compressed block counts at its full size, which it has in that cache.
 package final class ReadMeter {
     /// The thread-local slot for the meter that is running.
     private static let slot: pthread_key_t = {

@@ -2,9 +2,9 @@ import VikDB
 
 /// In tests, which advance time tick by tick, a bare number counts ticks. The product's code must name a unit.
 extension TickDuration: ExpressibleByIntegerLiteral {
-    package init(integerLiteral ticks: Int) { self = .ticks(ticks) }
+    public init(integerLiteral ticks: Int) { self = .ticks(ticks) }
 }
 
 extension TickInstant: ExpressibleByIntegerLiteral {
-    package init(integerLiteral ticks: Int) { self.init(ticks: ticks) }
+    public init(integerLiteral ticks: Int) { self.init(ticks: ticks) }
 }

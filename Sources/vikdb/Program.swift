@@ -77,6 +77,7 @@ enum Program {
         let forKeys = "give a key with -key-encoding hex"
         if command == PutCommand.configuration.commandName { return forKeys + ", a value with -file" }
         if command == LockCommand.configuration.commandName { return forKeys + "; -value takes only text" }
+        if command == RegisterCommand.configuration.commandName { return forKeys + "; the value must be text" }
         return forKeys
     }
 

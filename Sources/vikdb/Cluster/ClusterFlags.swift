@@ -2,6 +2,7 @@ import ArgumentParser
 import Glibc
 import NIOPosix
 import VikClient
+import VikDB
 
 /// Which nodes a command talks to, and how.
 struct ClusterFlags: ParsableArguments {
@@ -24,6 +25,23 @@ struct ClusterFlags: ParsableArguments {
 
     func clientOfEach() throws(CommandFailure) -> [(target: APITarget, db: VikClient)] {
         try settings().clientOfEach()
+    }
+
+    /// The flags with which a suggested command reaches the same cluster as `db`, each with a leading space.
+    func shellArguments(_ db: VikClient) -> String {
+        var arguments = ""
+        func add(_ flag: String, _ value: String?) {
+            if let value { arguments += " -\(flag) \(value.shellQuoted)" }
+        }
+        // Endpoints from the environment are spelled out too, since it may have been set for this command alone.
+        if given.endpoints != nil || getenv("VIKDB_ENDPOINTS") != nil {
+            add("endpoints", db.endpoints.map(\.description).joined(separator: ","))
+        }
+        add("token-file", given.tokenFile)
+        add("tls-ca-file", given.tlsCAFile)
+        add("tls-cert-file", given.tlsCertFile)
+        add("tls-key-file", given.tlsKeyFile)
+        return arguments
     }
 
     /// The flags, with defaults from the environment; or without any of those, the node installed on this machine.

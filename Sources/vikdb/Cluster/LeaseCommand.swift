@@ -10,14 +10,7 @@ struct LeaseCommands: RemoteCommand {
         commandName: "lease", abstract: "Grants, renews, shows and ends leases.",
         discussion: """
             A lease expires unless it is renewed in time. When it expires or is ended, the keys attached to it are \
-            deleted. This loop renews a lease, and stores its key again if the lease was lost:
-
-              while :; do
-                lease=$(vikdb lease grant 30) &&
-                  vikdb put services/web/1 10.0.0.7:80 -lease "$lease" &&
-                  until vikdb lease renew "$lease"; [ $? = 1 ]; do sleep 10; done
-                sleep 1
-              done
+            deleted. vikdb register keeps one key on a lease for you.
 
             vikdb lease end ID ends a lease immediately. vikdb lease show lists all leases, and for an admin also the \
             access token that owns each. vikdb lease show ID lists the keys attached to one.

@@ -1,5 +1,4 @@
 import FoundationEssentials
-import Glibc
 import VikClient
 import VikDB
 
@@ -31,24 +30,7 @@ final class UndoOutput {
     init(_ selection: HistoryFlags, _ cluster: ClusterFlags, _ db: VikClient, hasNamedRecord: Bool) {
         self.selection = selection
         self.hasNamedRecord = hasNamedRecord
-        connection = Self.connectionArguments(cluster.given, db)
-    }
-
-    /// The connection flags for a suggested command, each with a leading space.
-    private static func connectionArguments(_ given: ConnectionFlags, _ db: VikClient) -> String {
-        var arguments = ""
-        func add(_ flag: String, _ value: String?) {
-            if let value { arguments += " -\(flag) \(value.shellQuoted)" }
-        }
-        // Endpoints from the environment are spelled out too, since it may have been set for this command alone.
-        if given.endpoints != nil || getenv("VIKDB_ENDPOINTS") != nil {
-            add("endpoints", db.endpoints.map(\.description).joined(separator: ","))
-        }
-        add("token-file", given.tokenFile)
-        add("tls-ca-file", given.tlsCAFile)
-        add("tls-cert-file", given.tlsCertFile)
-        add("tls-key-file", given.tlsKeyFile)
-        return arguments
+        connection = cluster.shellArguments(db)
     }
 
     private var isJSON: Bool { selection.output == .json }

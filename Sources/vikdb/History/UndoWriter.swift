@@ -1,6 +1,6 @@
 import VikClient
 
-/// Writes earlier values back, each only if its key is still as the plan found it.
+/// Writes the steps of an undo or a partial sync, each only if its key is still as the plan found it.
 struct UndoWriter: Sendable {
     /// A step that has no result yet.
     struct Item: Sendable {
@@ -94,18 +94,9 @@ struct UndoWriter: Sendable {
     ///
     /// - Returns: nil if the batch must be divided.
     private func attempt(_ batch: Batch) async throws -> Result? {
-        let conditions: [VikClient.Condition] = batch.map { .version(of: $0.step.key, .equal, $0.step.version) }
         let result: VikClient.TransactionResult
         do {
-            result = try await db.transaction(if: conditions) { operations in
-                for item in batch {
-                    if let value = item.step.value {
-                        operations.put(item.step.key, value)
-                    } else {
-                        operations.delete(item.step.key)
-                    }
-                }
-            }
+            result = try await db.transaction(applying: batch.map(\.step))
         } catch let error as VikError where error.code == .tooLarge && batch.count > 1 {
             return nil
         }
@@ -128,5 +119,20 @@ struct UndoWriter: Sendable {
         let expires = entry.expiresIn != nil || entry.lease != nil
         guard entry.value == step.value, !expires else { return nil }
         return entry.version
+    }
+}
+
+extension VikClient {
+    /// Writes all steps if none of their keys has changed, and otherwise nothing.
+    func transaction(applying steps: [UndoStep]) async throws -> TransactionResult {
+        try await transaction(if: steps.map { .version(of: $0.key, .equal, $0.version) }) { operations in
+            for step in steps {
+                if let value = step.value {
+                    operations.put(step.key, value)
+                } else {
+                    operations.delete(step.key)
+                }
+            }
+        }
     }
 }

@@ -48,7 +48,8 @@ struct AllCommands: ParsableCommand {
                 subcommands: [
                     GetCommand.self, PutCommand.self, IncrementCommand.self, TouchCommand.self, DeleteCommand.self,
                     ScanCommand.self, WatchCommand.self,
-                    TransactionCommand.self, LockCommand.self, LeaseCommands.self,
+                    TransactionCommand.self, SyncCommand.self, LockCommand.self, RegisterCommand.self,
+                    LeaseCommands.self,
                 ]),
             CommandGroup(name: "History", subcommands: [ListHistoryCommand.self, DiffCommand.self, UndoCommand.self]),
             CommandGroup(

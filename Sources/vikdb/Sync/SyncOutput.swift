@@ -1,0 +1,83 @@
+import FoundationEssentials
+
+/// What `vikdb sync` prints. It never gets a value, because the logs of pipelines are kept.
+final class SyncOutput {
+    private struct KeyLine: Encodable {
+        let key: Data
+        let action: String
+    }
+
+    private struct Summary: Encodable {
+        let since: UInt64?
+        let written: Int
+        let conflicts: Int
+    }
+
+    private let prefix: Data
+    private let encoding: KeyEncoding
+    private let isJSON: Bool
+    /// The flags with which another command reaches the same cluster.
+    private let connection: String
+    /// The version before the first write.
+    private var since: UInt64?
+    private(set) var writtenCount: Int = 0
+    private(set) var conflictCount: Int = 0
+
+    init(prefix: Data, encoding: KeyEncoding, isJSON: Bool, connection: String) {
+        self.prefix = prefix
+        self.encoding = encoding
+        self.isJSON = isJSON
+        self.connection = connection
+    }
+
+    /// Nil until something is written.
+    private var undoCommand: String? {
+        let keys = HistoryFlags.shellArguments(for: prefix, after: "-prefix ")
+        return since.map { "vikdb undo \(keys) -since \($0)" + connection }
+    }
+
+    func list(_ changes: [SyncChange]) throws {
+        StandardError.writeProgress("")
+        try StandardOutput.write(lines: changes.map { try line($0.action.rawValue, $0) })
+    }
+
+    func report(_ changes: [SyncChange], writtenAt version: UInt64) throws {
+        if since == nil { since = version - 1 }
+        writtenCount += changes.count
+        try list(changes)
+    }
+
+    func report(conflicts: [SyncChange]) throws {
+        conflictCount += conflicts.count
+        StandardError.writeProgress("")
+        if isJSON { return try StandardOutput.write(lines: conflicts.map { try line("conflict", $0) }) }
+        for change in conflicts {
+            StandardError.write(line: "vikdb sync: left alone \(encoding.text(of: prefix + change.name))")
+        }
+    }
+
+    /// A run that is killed prints no last line, and the next run's would not cover its writes.
+    func explainInterruption() {
+        guard let undoCommand else { return }
+        StandardError.write(
+            line: "vikdb sync: if this is interrupted, run it again, or take it back with: \(undoCommand)")
+        StandardError.drain()
+    }
+
+    /// Prints the last line, also after an error.
+    func summarize() throws {
+        StandardError.writeProgress("")
+        if isJSON {
+            let summary = Summary(since: since, written: writtenCount, conflicts: conflictCount)
+            try StandardOutput.write(line: summary.jsonLine())
+        }
+        guard let undoCommand else { return }
+        let advice = "To take this back: \(undoCommand)"
+        if isJSON { StandardError.write(line: advice) } else { try StandardOutput.write(line: advice) }
+    }
+
+    private func line(_ action: String, _ change: SyncChange) throws -> String {
+        let key = prefix + change.name
+        return isJSON ? try KeyLine(key: key, action: action).jsonLine() : "\(action)\t\(encoding.text(of: key))"
+    }
+}

@@ -1,0 +1,114 @@
+import FoundationEssentials
+import VikClient
+import VikWire
+
+/// Carries out the plan of a sync. It reads each file when it needs its value.
+struct SyncWriter {
+    /// No node can be set to allow more, since each change takes a condition and an operation.
+    private static let maxAtomicChanges: Int = WireLimits.maxOperationsPerCommand / 2
+
+    let db: VikClient
+    let directory: SyncDirectory
+    let prefix: Data
+    let output: SyncOutput
+
+    /// Writes all changes in one transaction, or none.
+    func writeAtomically(_ plan: [SyncChange]) async throws {
+        var remaining = plan[...]
+        let steps = try nextSteps(&remaining)
+        guard remaining.isEmpty else { throw Self.tooLarge(plan.count) }
+        let result: VikClient.TransactionResult
+        do {
+            result = try await db.transaction(applying: steps)
+        } catch let error as VikError where error.code == .tooLarge {
+            throw Self.oversizedKey(error, among: steps) ?? Self.tooLarge(plan.count, error)
+        } catch let error as VikError where error.outcome == .unknown {
+            throw CommandFailure("\(error.message). Run the command again", status: ClusterStatus.unknown)
+        }
+        guard result.succeeded else {
+            throw CommandFailure(
+                "a key changed after it was compared, so nothing was written; run the command again",
+                status: ClusterStatus.conditionFailed)
+        }
+        try output.report(plan, writtenAt: result.version)
+    }
+
+    /// Writes the changes in several transactions, except for keys that have changed since they were compared.
+    func writeInParts(_ plan: [SyncChange]) async throws {
+        // Deletes go last, so that an interruption cannot leave a renamed file without any key.
+        let changes = plan.filter { $0.action != .delete } + plan.filter { $0.action == .delete }
+        var remaining = changes[...]
+        do {
+            while !remaining.isEmpty {
+                let start = remaining.startIndex
+                let items = try zip(start..., nextSteps(&remaining)).map { position, step in
+                    UndoWriter.Item(position: position, step: step, isUncertain: false)
+                }
+                // One at a time, so that the first write to be reported is the earliest.
+                for batch in UndoWriter.batches(of: items) { try await write(batch, of: changes) }
+            }
+        } catch {
+            let failure = CommandFailure(error)
+            throw CommandFailure(
+                "\(failure.sentence). \(output.writtenCount) of \(changes.count) changes are known to be written; "
+                    + "run the command again to finish", status: failure.status)
+        }
+        guard output.conflictCount == 0 else {
+            throw CommandFailure(
+                "left alone \(UndoOutput.keys(output.conflictCount)) that changed after the comparison",
+                status: ClusterStatus.conditionFailed)
+        }
+    }
+
+    private func write(_ batch: UndoWriter.Batch, of changes: [SyncChange]) async throws {
+        var rejected: [UndoStep] = []
+        do {
+            try await UndoWriter(db: db).write([batch]) { result in
+                switch result {
+                case .written(let items, let version):
+                    let isFirst = output.writtenCount == 0
+                    try output.report(items.map { changes[$0.position] }, writtenAt: version)
+                    if isFirst, items.count < changes.count { output.explainInterruption() }
+                case .conflict(let items): try output.report(conflicts: items.map { changes[$0.position] })
+                case .unwritten(let items): rejected = items.map(\.step)
+                }
+            }
+        } catch let error as VikError {
+            throw Self.oversizedKey(error, among: rejected) ?? CommandFailure(error)
+        }
+        StandardError.writeProgress("vikdb sync: wrote \(output.writtenCount) of \(changes.count) changes")
+    }
+
+    /// Removes changes and reads their files, until no node could take another in the same transaction.
+    private func nextSteps(_ changes: inout ArraySlice<SyncChange>) throws(CommandFailure) -> [UndoStep] {
+        var steps: [UndoStep] = []
+        var bytes = 0
+        while steps.count < Self.maxAtomicChanges, bytes < WireLimits.maxCommandPayloadBytes,
+            let change = changes.popFirst()
+        {
+            let value = change.action == .delete ? nil : try directory.value(of: change.name).vikBytes
+            let step = UndoStep(
+                key: (prefix + change.name).vikBytes, value: value, version: change.version, replaced: nil)
+            steps.append(step)
+            bytes += step.byteCount
+        }
+        return steps
+    }
+
+    /// - Parameter rejection: nil if no node was asked, because none could accept the transaction.
+    private static func tooLarge(_ count: Int, _ rejection: VikError? = nil) -> CommandFailure {
+        let cause = rejection.map { " The node responded: \($0.message)" } ?? ""
+        return CommandFailure(
+            "the changes to \(UndoOutput.keys(count)) do not fit in one transaction, so nothing was written. One holds "
+                + "8 MiB and 64 keys, or 500 keys if the nodes have -max-txn-operations 1000. To use several, add "
+                + "-partial.\(cause)", status: ClusterStatus.rejected)
+    }
+
+    /// Names the key if a node has a lower limit for single keys or values, against which `-partial` does not help.
+    private static func oversizedKey(_ error: VikError, among steps: [UndoStep]) -> CommandFailure? {
+        guard error.code == .tooLarge, let match = error.message.wholeMatch(of: /"then"\[(\d+)\]\.(.*)/),
+            let position = Int(match.1), steps.indices.contains(position)
+        else { return nil }
+        return CommandFailure("\(steps[position].key): its \(match.2)", status: ClusterStatus.rejected)
+    }
+}

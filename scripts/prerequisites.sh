@@ -31,6 +31,8 @@ case $task in
         command -v pkill >/dev/null || packages+=(procps)
         command -v rclone >/dev/null || packages+=(rclone)
         command -v openssl >/dev/null || packages+=(openssl)
+        command -v git >/dev/null || packages+=(git)
+        command -v prometheus >/dev/null || packages+=(prometheus)
         ;;
     api-check | monitoring-check)
         python3 -c 'import ensurepip, venv' 2>/dev/null || packages+=(python3-venv)

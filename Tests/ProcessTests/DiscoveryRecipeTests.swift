@@ -27,9 +27,9 @@ extension ProcessTests {
 
                 """
             let outage = """
-                state() { vikdb scan -prefix web/ -output json; cat reloads; targets; }
+                state() { vikdb scan -prefix services/ -output json; cat reloads; targets; }
                 state >before; touch ready; until [ -e restarted ]; do sleep 0.1; done
-                sleep 5; state | diff before - && curl -s 127.0.0.1:8000/health 127.0.0.1:8000/health
+                sleep 2; state | diff before - && curl -s 127.0.0.1:8000/health 127.0.0.1:8000/health
                 """
             let recipe = try Self.block("bash", of: "reloading.md") + Self.block("bash", of: "discovery.md")
             let session = try shell.start("recipe", withOwnPorts(setUp + recipe + outage))
@@ -58,7 +58,7 @@ extension ProcessTests {
                 .replacing("%H", with: "host")
                 .replacing("10.0.0.7:80/health", with: "127.0.0.1:\(node.process.apiPort)/livez")
             let run = try CommandShell(node).run(
-                "\(command) & vikdb get web/host -wait 50s; kill $!; wait $!; echo $?; vikdb scan -count")
+                "\(command) & vikdb get services/web/host -wait 50s; kill $!; wait $!; echo $?; vikdb scan -count")
             #expect(run.output == "10.0.0.7:80\n0\n0\n", "\(run.errors)")
         }
     }

@@ -152,30 +152,29 @@ extension ProcessTests {
             try wait(for: "requests succeed again", from: process)
         }
 
-        /// Each check notes whether the key exists.
+        /// Each check notes whether the key exists. The first, third and sixth fail, and the fifth hangs.
         @Test(.tags(.realTime)) func keyAppearsAfterOneSuccessAndGoesAfterTwoFailuresInARow() throws {
             let script = """
                 echo response; curl -s -o /dev/null -w '%{http_code} ' \(endpoint)/raw/web >>seen
-                case $(wc -w <seen) in 1 | 3 | 5) exit 7 ;; 6) sleep 600 & echo $! >pid; wait ;; 7) exit 7 ;; esac
+                case $(wc -w <seen) in 1 | 3 | 6) exit 7 ;; 5) sleep 600 & echo $! >pid; wait ;; esac
                 """
             TextFile.write(script, to: shell.path("check"))
             let process = try register("a", "-ttl 1h -every 1s -check 'sh check'")
-            let seen = try poll(for: "nine checks; \(process.errors)") {
+            let seen = try poll(for: "eight checks; \(process.errors)") {
                 let statuses = TextFile.read(shell.path("seen")).split(separator: " ")
-                return statuses.count >= 9 ? statuses : nil
+                return statuses.count >= 8 ? statuses : nil
             }
-            // The seventh check starts as the sixth is killed, so it may or may not find the key.
-            #expect(seen.prefix(6) == ["404", "404", "200", "200", "200", "200"])
-            #expect(seen[7...8] == ["404", "200"])
+            #expect(seen.prefix(8) == ["404", "404", "200", "200", "200", "200", "404", "200"])
             #expect(process.errors.contains("the check failed (exit status 7), so web is not registered yet"))
-            #expect(process.errors.contains("the check failed twice (killed after 1s), so web is withdrawn"))
+            #expect(process.errors.contains("the check failed twice (exit status 7), so web is withdrawn"))
             #expect(process.output == "")
             try waitForEnd(ofProcessIn: "pid")
         }
 
-        @Test(arguments: ["-ttl 4s", "-ttl 61m", "-every 5s", "-check ''", "-check true -every 500ms"])
-        func invalidFlagIsRejected(flags: String) throws {
-            #expect(try shell.run("vikdb register web a " + flags).exit == .code(64))
+        @Test func invalidFlagsAreRejected() throws {
+            for flags in ["-ttl 4s", "-ttl 61m", "-every 5s", "-check ''", "-check true -every 500ms"] {
+                #expect(try shell.run("vikdb register web a " + flags).exit == .code(64), "\(flags)")
+            }
         }
     }
 }

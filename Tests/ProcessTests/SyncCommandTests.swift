@@ -7,7 +7,7 @@ extension ProcessTests {
         /// Shell functions. `changes` prints the lines of a sync without its undo command, and then its exit status.
         private static let functions = #"""
             mkdir d
-            changes() { vikdb sync "$@" >out 2>errors; status=$?; grep -v '^To take this back' out; echo "exit $status"; }
+            changes() { vikdb sync "$@" >out 2>errors; code=$?; grep -v '^To take this back' out; echo "exit $code"; }
             status() { changes "$@" | tail -1; }
             put() { vikdb put "$@" >/dev/null; }
             fill() { for n in $(seq -w "$1"); do printf "$2" >"d/$n"; done; }
@@ -109,7 +109,8 @@ extension ProcessTests {
                     exit 5
                     vikdb sync: d/: it has no files, or only names that begin with a dot
                     exit 64
-                    vikdb sync: the prefix must end with a slash, as in config/, or it would include keys with similar names
+                    vikdb sync: the prefix must end with a slash, as in config/, or it would include \
+                    keys with similar names
                     exit 64
                     exit 74
                     vikdb sync: missing: No such file or directory

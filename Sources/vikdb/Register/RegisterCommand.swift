@@ -6,7 +6,7 @@ import VikClient
 /// `vikdb register`: keeps a key for as long as it runs and a service is healthy.
 struct RegisterCommand: RemoteCommand {
     static let configuration = CommandConfiguration(
-        commandName: "register", abstract: "Keeps a key while it runs and a health check passes.",
+        commandName: "register", abstract: "Keeps a service's key for as long as its health check passes.",
         discussion: """
               vikdb register services/web/1 10.0.0.7:80 -check 'curl -fsS http://10.0.0.7/health'
 

@@ -23,12 +23,16 @@ mkdir -p "$symbols"
 PATH="$(dirname "$(readlink -f "$(command -v "$swift")")"):$PATH"
 
 # The node's layers are documented as one module, so that their comments can link to each other.
-mkdir -p "$build/VikDB"
+# A@B has what layer A adds to the types of layer B.
+rm -rf "$build/VikDB"
+mkdir "$build/VikDB"
 for folder in Sources/VikDB/*/; do
     module=Vik$(basename "$folder")
-    [ -f "$symbols/$module.symbols.json" ] || continue
-    sed "s/\"module\":{\"name\":\"$module\"/\"module\":{\"name\":\"VikDB\"/" "$symbols/$module.symbols.json" \
-        >"$build/VikDB/$module.symbols.json"
+    for graph in "$symbols/$module.symbols.json" "$symbols"/*@"$module.symbols.json"; do
+        [ -f "$graph" ] || continue
+        sed 's/"module":{"name":"[A-Za-z]*"/"module":{"name":"VikDB"/' "$graph" \
+            >"$build/VikDB/$(basename "$graph" | tr @ +)"
+    done
 done
 
 # Renders one module. Types of the modules given by `--dependency` become links.

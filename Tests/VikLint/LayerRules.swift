@@ -12,8 +12,10 @@ package struct LayerRules {
     ]
     private static let files: Set<String> = ["FileSystem", "PosixFileSystem", "StoreIdentity"]
     /// The simulator could not replace these.
-    private static let system: Set<String> = ["Glibc", "Dispatch"]
-    private static let threadsAndClocks: Set<String> = ["Synchronization", "Executor", "MonotonicClock", "WallClock"]
+    private static let system: Set<String> = ["Glibc", "Dispatch", "CVikLinux"]
+    private static let threadsAndClocks: Set<String> = [
+        "Synchronization", "Executor", "ThreadExecutor", "PosixThread", "MonotonicClock", "WallClock",
+    ]
     /// No layer may link these large libraries.
     private static let foundation: Set<String> = ["Foundation", "FoundationEssentials"]
 
@@ -27,6 +29,7 @@ package struct LayerRules {
         "Network": files,
         "Transport": files,
         "Gateway": files,
+        "Server": ["NIOHTTP1"],
     ])
 
     package func findings(in sources: [SwiftSource]) -> [Finding] {

@@ -42,6 +42,7 @@ extension ProcessTests {
                 .replacing("localhost:8080", with: "127.0.0.1:\(port)")
             let environment = """
                 ln -s \(Program.vikdb) .; PATH=$PWD:$PATH:/usr/sbin; export VIKDB_ENDPOINTS=127.0.0.1:\(port)
+                export XDG_STATE_HOME=$PWD/state
 
                 """
             TextFile.write(environment + setUp + script, to: directory.path + "/recipes.sh")

@@ -103,7 +103,7 @@ let package = Package(
             // In other packages it meets newer dependencies, which may deprecate or move what it uses.
             swiftSettings: language + (isPinned ? warnings : [])),
         .target(
-            name: "VikCommandLine", dependencies: node + ["VikClient", nioPosix, arguments],
+            name: "VikCommandLine", dependencies: node + ["VikClient", nioCore, nioPosix, arguments],
             swiftSettings: strict),
         .executableTarget(
             name: "VikDBMain",

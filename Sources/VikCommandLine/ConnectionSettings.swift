@@ -88,17 +88,19 @@ package struct ConnectionSettings: Sendable {
         return configuration
     }
 
-    /// Reads the TLS files. Nil if no endpoint uses HTTPS.
+    /// Reads the TLS files, and again after they change. Nil if no endpoint uses HTTPS.
     package func trust() throws(Failure) -> APITrust? {
         guard usesTLS else { return nil }
         guard (certificateFile == nil) == (keyFile == nil) else {
             throw Failure(description: "-tls-cert-file and -tls-key-file must be given together")
         }
+        let client = certificateFile.flatMap { certificate in keyFile.map { (certificate, $0) } }
+        let paths = [caFile, certificateFile, keyFile].compactMap(\.self)
         do {
-            let credentials = try APIClientCredentials(
-                authorityFile: caFile,
-                client: certificateFile.flatMap { certificate in keyFile.map { (certificate, $0) } })
-            return APITrust(credentials.dialling)
+            let trust = try LiveTrust(paths: paths) { [caFile] () throws(CredentialFileError) in
+                try APIClientCredentials(authorityFile: caFile, client: client)
+            }
+            return APITrust { try trust.dialling(name: $0) }
         } catch {
             throw Failure(description: "\(error)")
         }

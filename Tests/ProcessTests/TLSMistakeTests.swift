@@ -118,6 +118,16 @@ extension ProcessTests {
                 toSay: "does not speak HTTPS: use http:// in -endpoints")
         }
 
+        @Test func runningCommandPicksUpANewCAAndClientCertificate() throws {
+            let node = try SecureNode(flags: "-tls-client-ca-file certs/ca.pem")
+            try node.shell.run("cp other/ca.pem other/client.pem other/client.key .")
+            let files = "-tls-ca-file ca.pem -tls-cert-file client.pem -tls-key-file client.key"
+            let process = try node.shell.start("a", "exec vikdb register web a -endpoints \(node.url) \(files)")
+            try poll(for: "a failure") { process.errors.contains("; retrying") ? () : nil }
+            try node.shell.run("cp certs/ca.pem .; cp node.pem client.pem; cp node.key client.key")
+            try poll(for: "the key; \(process.errors)") { process.errors.contains("registered web") ? () : nil }
+        }
+
         @Test(.enabled(if: NetworkNamespaces.isWanted, "a namespace for mounts needs root"))
         func machineWithoutCACertificatesIsNamedAsTheCause() throws {
             let status = "vikdb status -endpoints https://127.0.0.1:\(Ports.take())"

@@ -1,0 +1,66 @@
+import Dispatch
+import Glibc
+import NIOCore
+import Synchronization
+import VikDB
+
+/// A command's TLS credentials, which follow their files, because a command such as `vikdb register` outlasts them.
+///
+/// The files are looked at whenever a connection is opened, but on another thread, since their disk may hang. So a
+/// change may apply only to the retry of that connection.
+final class LiveTrust: Sendable {
+    typealias Read = @Sendable () throws(CredentialFileError) -> APIClientCredentials
+
+    private struct State {
+        var credentials: APIClientCredentials
+        var stamps: [Stamp?]
+        var isChecking: Bool = false
+    }
+
+    /// Changes when a file is written or replaced.
+    private struct Stamp: Equatable {
+        let inode: ino_t
+        let seconds: Int
+        let nanoseconds: Int
+
+        /// Nil for a missing file, and for a pipe, which can be read only once.
+        init?(of path: String) {
+            var status = stat()
+            guard stat(path, &status) == 0, [S_IFREG, S_IFDIR].contains(status.st_mode & S_IFMT) else { return nil }
+            inode = status.st_ino
+            seconds = status.st_ctim.tv_sec
+            nanoseconds = status.st_ctim.tv_nsec
+        }
+    }
+
+    private let paths: [String]
+    private let read: Read
+    private let state: Mutex<State>
+
+    init(paths: [String], read: @escaping Read) throws(CredentialFileError) {
+        let stamps = paths.map(Stamp.init)
+        let credentials = try read()
+        self.paths = paths
+        self.read = read
+        state = Mutex(State(credentials: credentials, stamps: stamps))
+    }
+
+    /// The first handlers of a new connection.
+    func dialling(name: String?) throws -> [any ChannelHandler] {
+        let wasChecking = state.withLock { exchange(&$0.isChecking, with: true) }
+        if !wasChecking { DispatchQueue.global().async { self.reloadIfChanged() } }
+        return try state.withLock { $0.credentials }.dialling(name: name)
+    }
+
+    private func reloadIfChanged() {
+        defer { state.withLock { $0.isChecking = false } }
+        let stamps = paths.map(Stamp.init)
+        guard !stamps.contains(nil), state.withLock({ $0.stamps != stamps }) else { return }
+        // Halfway through a renewal, the key does not match the certificate.
+        guard let credentials = try? read() else { return }
+        state.withLock { state in
+            state.credentials = credentials
+            state.stamps = stamps
+        }
+    }
+}

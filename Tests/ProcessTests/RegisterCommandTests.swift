@@ -118,6 +118,14 @@ extension ProcessTests {
             try wait(for: "requests succeed again", from: process)
         }
 
+        @Test func newCauseOfAnOutageIsReported() throws {
+            node.process.signal(SIGSTOP)
+            let process = try register("a", "-ttl 5s")
+            try wait(for: "; retrying", from: process)
+            node.process.kill()
+            try wait(for: "Connection refused; retrying", from: process)
+        }
+
         /// The first endpoint hangs at renewals, and the others at reads.
         @Test func leaseOutlastsAHungEndpointAndHungReads() throws {
             let first = try InterferingProxy(before: node, at: "/lease/renew", then: .hang)

@@ -115,7 +115,7 @@ actor Registration {
             if isPermanent, !hasRegistered { throw error }
             // An election is not worth a warning, but at the start the endpoints may be wrong.
             let delay = hasRegistered && !isPermanent ? outageDelay : .zero
-            if log.noteFailure(error.code, at: .now, delay: delay) { warn("\(Self.cause(of: error)); retrying") }
+            if log.noteFailure(error.message, at: .now, delay: delay) { warn("\(Self.cause(of: error)); retrying") }
             db.moveOn()
             return false
         }

@@ -92,6 +92,15 @@ extension ProcessTests {
                 """#, prints: "exit 0\nc/absolute\t1\nc/relative\t1\nc/sub/a\t1")
         }
 
+        @Test func linkMayLeadIntoAHiddenDirectoryUnlessItIsGits() throws {
+            try expect(
+                #"""
+                mkdir d/.git d/..2026; printf secret >d/.git/config; printf 1 >d/..2026/a
+                ln -s ..2026 d/..data; ln -s ..data/a d/a; status d c/
+                ln -s .git d/.alias; ln -s .alias/config d/z; status d c/; cat errors; vikdb scan
+                """#, prints: "exit 0\nexit 74\nvikdb sync: d/z: a link must not lead into .git\nc/a\t1")
+        }
+
         @Test func mistakeIsNamedBeforeAnyWrite() throws {
             try expect(
                 #"""

@@ -101,6 +101,10 @@ final class SyncDirectory {
         guard let target = resolved(name), let root = resolved([]), target.starts(with: root),
             stat(Self.cString(target.joined()), &status) == 0, status.st_mode & S_IFMT == S_IFREG
         else { throw failure(name, "a link must lead to a regular file inside the directory") }
+        // Pipelines keep their credentials there. Other hidden names are allowed, such as Kubernetes's ..data.
+        guard !target.dropFirst(root.count).contains(Array("/.git".utf8)) else {
+            throw failure(name, "a link must not lead into .git")
+        }
         return status
     }
 

@@ -181,8 +181,9 @@ extension ProcessTests {
                 writer=$(vikdb token create writer -allow read:c/,write:c/)
                 VIKDB_TOKEN=$(vikdb token create admin -allow admin) vikdb token mode enforce >/dev/null
                 export VIKDB_TOKEN=$reader; changes d c/ -dry-run; grep -c undo out; changes d c/
+                status d c/ -partial; grep -c 'fix the cause, and run the command again' errors
                 VIKDB_TOKEN=$writer status d c/; changes d c/ -dry-run
-                """#, prints: "create\tc/1\nexit 2\n0\nexit 5\nexit 0\nexit 0")
+                """#, prints: "create\tc/1\nexit 2\n0\nexit 5\nexit 5\n1\nexit 0\nexit 0")
         }
 
         @Test func jsonHasOneObjectForEachChangeAndASummary() throws {

@@ -49,9 +49,10 @@ struct SyncWriter {
             }
         } catch {
             let failure = CommandFailure(error)
+            let mayPass = [ClusterStatus.unknown, ClusterStatus.unavailable].contains(failure.status)
             throw CommandFailure(
                 "\(failure.sentence). \(output.writtenCount) of \(changes.count) changes are known to be written; "
-                    + "run the command again to finish", status: failure.status)
+                    + "\(mayPass ? "" : "fix the cause, and ")run the command again to finish", status: failure.status)
         }
         guard output.conflictCount == 0 else {
             throw CommandFailure(

@@ -246,6 +246,17 @@ extension ProcessTests {
             #expect(proxy.hasInterfered)
         }
 
+        @Test func unknownOutcomeSaysHowToFindItsUndo() throws {
+            let node = try SingleNode()
+            let proxy = try InterferingProxy(before: node, at: "POST /kv/txn", then: .hang)
+            defer { extendLifetime(proxy) }
+            try expect(
+                """
+                fill 1 x; status d c/ -timeout 4s -endpoints \(proxy.endpoint)
+                grep -c 'will not cover this run.*: vikdb history -prefix c/' errors
+                """, prints: "exit 3\n1", on: node)
+        }
+
         @Test func allPagesAreComparedWithOneState() throws {
             let node = try SingleNode(flags: ["-max-range-limit", "2"])
             let proxy = try InterferingProxy(before: node, at: "GET /kv/range", after: 1, run: "vikdb put c/5 theirs")

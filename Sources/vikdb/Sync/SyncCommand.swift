@@ -64,6 +64,7 @@ struct SyncCommand: RemoteCommand {
         do {
             if !plan.isEmpty { try await carryOut(plan, writer) }
         } catch {
+            if CommandFailure(error).status == ClusterStatus.unknown { output.explainUnknownOutcome() }
             try? output.summarize()
             throw error
         }

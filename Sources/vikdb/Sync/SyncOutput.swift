@@ -64,6 +64,16 @@ final class SyncOutput {
         StandardError.drain()
     }
 
+    /// If the response to the first write is lost, its version is unknown, and so is the undo that would cover it.
+    func explainUnknownOutcome() {
+        guard since == nil else { return }
+        let keys = HistoryFlags.shellArguments(for: prefix, after: "-prefix ")
+        StandardError.writeProgress("")
+        StandardError.write(
+            line: "vikdb sync: the undo that a later run prints will not cover this run. To take both back, give it "
+                + "a -since before this run's version, which this shows: vikdb history \(keys)\(connection)")
+    }
+
     /// Prints the last line, also after an error.
     func summarize() throws {
         StandardError.writeProgress("")

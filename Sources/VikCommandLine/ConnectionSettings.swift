@@ -25,6 +25,8 @@ package struct ConnectionSettings: Sendable {
     package var token: TokenSource?
     /// One sentence for each setting that was given and has no effect.
     package private(set) var warnings: [String] = []
+    /// Called on any thread when the TLS files have changed and cannot be used.
+    package var warnOfReload: @Sendable (String) -> Void = { _ in }
 
     /// NIO's shared group would start a thread for each core.
     package static let eventLoops = MultiThreadedEventLoopGroup(numberOfThreads: 1)
@@ -97,7 +99,7 @@ package struct ConnectionSettings: Sendable {
         let client = certificateFile.flatMap { certificate in keyFile.map { (certificate, $0) } }
         let paths = [caFile, certificateFile, keyFile].compactMap(\.self)
         do {
-            let trust = try LiveTrust(paths: paths) { [caFile] () throws(CredentialFileError) in
+            let trust = try LiveTrust(paths: paths, warn: warnOfReload) { [caFile] () throws(CredentialFileError) in
                 try APIClientCredentials(authorityFile: caFile, client: client)
             }
             return APITrust { try trust.dialling(name: $0) }

@@ -15,6 +15,8 @@ final class LiveTrust: Sendable {
         var credentials: APIClientCredentials
         var stamps: [Stamp?]
         var isChecking: Bool = false
+        /// Why the files could not be used the last time, so that each cause is reported once.
+        var failure: String?
     }
 
     /// Changes when a file is written or replaced.
@@ -34,13 +36,16 @@ final class LiveTrust: Sendable {
     }
 
     private let paths: [String]
+    private let warn: @Sendable (String) -> Void
     private let read: Read
     private let state: Mutex<State>
 
-    init(paths: [String], read: @escaping Read) throws(CredentialFileError) {
+    init(paths: [String], warn: @escaping @Sendable (String) -> Void, read: @escaping Read) throws(CredentialFileError)
+    {
         let stamps = paths.map(Stamp.init)
         let credentials = try read()
         self.paths = paths
+        self.warn = warn
         self.read = read
         state = Mutex(State(credentials: credentials, stamps: stamps))
     }
@@ -56,11 +61,18 @@ final class LiveTrust: Sendable {
         defer { state.withLock { $0.isChecking = false } }
         let stamps = paths.map(Stamp.init)
         guard !stamps.contains(nil), state.withLock({ $0.stamps != stamps }) else { return }
-        // Halfway through a renewal, the key does not match the certificate.
-        guard let credentials = try? read() else { return }
-        state.withLock { state in
-            state.credentials = credentials
-            state.stamps = stamps
+        do throws(CredentialFileError) {
+            let credentials = try read()
+            state.withLock { state in
+                state.credentials = credentials
+                state.stamps = stamps
+                state.failure = nil
+            }
+        } catch {
+            // Otherwise a failed handshake would blame a renewed certificate that was never used.
+            let cause = error.description
+            let previous = state.withLock { exchange(&$0.failure, with: cause) }
+            if cause != previous { warn("the TLS files have changed, but the old ones stay in use: \(cause)") }
         }
     }
 }

@@ -124,7 +124,9 @@ extension ProcessTests {
             let files = "-tls-ca-file ca.pem -tls-cert-file client.pem -tls-key-file client.key"
             let process = try node.shell.start("a", "exec vikdb register web a -endpoints \(node.url) \(files)")
             try poll(for: "a failure") { process.errors.contains("; retrying") ? () : nil }
-            try node.shell.run("cp certs/ca.pem .; cp node.pem client.pem; cp node.key client.key")
+            try node.shell.run("cp certs/ca.pem .; cp node.pem client.pem")
+            try poll(for: "a warning") { process.errors.contains("the old ones stay in use") ? () : nil }
+            try node.shell.run("cp node.key client.key")
             try poll(for: "the key; \(process.errors)") { process.errors.contains("registered web") ? () : nil }
         }
 

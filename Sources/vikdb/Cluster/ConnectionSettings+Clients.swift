@@ -8,7 +8,9 @@ extension ConnectionSettings {
     ///
     /// - Parameter command: the name that warnings start with.
     func client(for command: String, timeout: Duration) throws(CommandFailure) -> VikClient {
-        var configuration = try commandConfiguration()
+        var settings = self
+        settings.warnOfReload = { StandardError.warn(command, $0) }
+        var configuration = try settings.commandConfiguration()
         for warning in warnings { StandardError.warn(command, warning) }
         configuration.logger = Logger(label: command) { WarningPrinter(command: $0) }
         configuration.observer = WaitingNotice.observe

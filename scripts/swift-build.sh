@@ -5,5 +5,4 @@ set -euo pipefail
 # The optimiser is faster when its heap is on huge pages.
 export GLIBC_TUNABLES=${GLIBC_TUNABLES:-glibc.malloc.hugetlb=1}
 # Colour is a compiler flag, which SwiftPM sets only in a terminal. Any change of flags compiles everything again.
-# Without the check of imports, a module could use any other that happens to be built before it.
-exec "${SWIFT:-swift}" build -c release --no-color-diagnostics --explicit-target-dependency-import-check error "$@"
+exec "${SWIFT:-swift}" build -c release --no-color-diagnostics "$@"

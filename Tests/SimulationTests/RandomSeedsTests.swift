@@ -66,7 +66,7 @@ import VikTestSupport
     /// Few seeds make expiry fall behind. If a change to the simulator ends that for this one, choose another whose
     /// `HTTPProfile` limits the records per entry.
     @Test(.ownThreads) func promisesHoldWhileExpiryIsBehind() {
-        let seed = 5 | Simulation.httpSeeds
+        let seed = 25 | Simulation.httpSeeds
         let simulation = Simulation.run(seed: seed)
         if let violation = simulation.violation { report(seed, violation) }
         #expect(simulation.coverage[.throttledWrites] > 0, "the seed has no backlog of expiry")

@@ -11,7 +11,7 @@ import VikTestSupport
 @Suite(.serialized) struct RandomSeedsTests {
     private static let sampleSize: UInt64 = 12
     /// With fewer seeds, some of the rare events that the simulator counts may never occur.
-    private static let seedsForFullCoverage: UInt64 = 210
+    private static let seedsForFullCoverage: UInt64 = 220
 
     private static let repeatedSeeds: [UInt64] =
         Seeds.isExhaustive

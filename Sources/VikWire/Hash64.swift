@@ -7,7 +7,7 @@ public enum Hash64 {
     @inlinable public static var golden: UInt64 { 0x9e37_79b9_7f4a_7c15 }
 
     /// Starts from the length, and folds in words of eight bytes, little-endian, the last one padded with zeros.
-    package static func hash(_ bytes: UnsafeRawBufferPointer) -> UInt64 {
+    @inlinable public static func hash(_ bytes: UnsafeRawBufferPointer) -> UInt64 {
         var state = fold(UInt64(bytes.count) ^ golden)
         var offset = 0
         while offset + 8 <= bytes.count {

@@ -51,8 +51,7 @@ func layer(_ folder: String, on lower: [String], with others: [Target.Dependency
 }
 
 let layers: [Target.Dependency] = [
-    "VikPlatform", "VikRaft", "VikStorage", "VikService", "VikNode", "VikRecovery", "VikNetwork", "VikTransport",
-    "VikGateway",
+    "VikPlatform", "VikStorage", "VikService", "VikNode", "VikRecovery", "VikNetwork", "VikTransport", "VikGateway",
 ]
 /// What `import VikDB` brings. SwiftPM recompiles a target only if a direct dependency changes, but the layout of its
 /// types in memory also depends on the indirect ones.
@@ -85,11 +84,10 @@ let package = Package(
 
         // The node, from the bottom up. docs/architecture.md says what each layer does.
         layer("Platform", on: [], with: ["CVikLinux", deque]),
-        layer("Raft", on: ["Platform"], with: [deque]),
         layer("Storage", on: ["Platform"], with: ["CVikLinux", atomics]),
         layer("Service", on: ["Platform"], with: []),
-        layer("Node", on: ["Platform", "Raft", "Storage", "Service"], with: [logging, deque, heap]),
-        layer("Recovery", on: ["Platform", "Raft", "Storage", "Service", "Node"], with: []),
+        layer("Node", on: ["Platform", "Storage", "Service"], with: [logging, deque, heap]),
+        layer("Recovery", on: ["Platform", "Storage", "Service", "Node"], with: []),
         layer("Network", on: ["Platform"], with: ["CVikOpenSSL", nioTLS, nioSSL, logging]),
         layer("Transport", on: ["Platform", "Network"], with: [nioPosix, logging]),
         layer(

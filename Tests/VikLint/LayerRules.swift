@@ -1,7 +1,7 @@
 /// The limits on the node's modules that Package.swift cannot express: any module can import the system's libraries,
 /// and a dependency may offer more than its user should have.
 package struct LayerRules {
-    /// For each folder of `Sources/VikDB`, the modules and types that it must not name.
+    /// For each folder below `Sources/VikDB`, the modules and types that it must not name.
     let forbidden: [String: Set<String>]
 
     package init(forbidding forbidden: [String: Set<String>]) { self.forbidden = forbidden }
@@ -21,10 +21,10 @@ package struct LayerRules {
 
     package static let vikDB = LayerRules(forbidding: [
         "Platform": eventLoops,
-        "Raft": eventLoops.union(files).union(system).union(threadsAndClocks),
         "Storage": eventLoops.union(["Dispatch"]),
         "Service": eventLoops.union(files).union(system),
         "Node": eventLoops.union(system),
+        "Node/Raft": files.union(threadsAndClocks).union(["VikStorage", "VikService", "Logging"]),
         "Recovery": eventLoops.union(system),
         "Network": files,
         "Transport": files,
@@ -34,10 +34,16 @@ package struct LayerRules {
 
     package func findings(in sources: [SwiftSource]) -> [Finding] {
         sources.flatMap { source in
-            Self.foundation.union(forbidden[source.layer] ?? []).compactMap { name in
-                guard let line = source.imports[name] ?? source.names[name] else { return nil }
-                return source.finding(line, "\(source.layer) may not use \(name)")
-            }
+            let limits = forbidden.filter { source.path.hasPrefix("Sources/VikDB/\($0.key)/") }
+            return findings(in: source, of: Self.foundation, folder: source.layer)
+                + limits.flatMap { findings(in: source, of: $0.value, folder: $0.key) }
+        }
+    }
+
+    private func findings(in source: SwiftSource, of names: Set<String>, folder: String) -> [Finding] {
+        names.compactMap { name in
+            guard let line = source.imports[name] ?? source.names[name] else { return nil }
+            return source.finding(line, "\(folder) may not use \(name)")
         }
     }
 }

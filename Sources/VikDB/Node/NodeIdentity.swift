@@ -1,4 +1,3 @@
-import VikRaft
 import VikWire
 
 /// A node's identity, and the peers it knows before its log names any members. Constant while the node runs.

@@ -1,6 +1,5 @@
 import NIOCore
 import VikPlatform
-import VikRaft
 import VikWire
 
 /// Timeouts and limits of a node's shell.

@@ -1,5 +1,4 @@
 import VikPlatform
-import VikRaft
 import VikService
 import VikStorage
 import VikWire

@@ -1,4 +1,3 @@
-import VikRaft
 import VikService
 import VikWire
 

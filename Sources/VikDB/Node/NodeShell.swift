@@ -1,7 +1,6 @@
 import Logging
 import NIOCore
 import VikPlatform
-import VikRaft
 import VikService
 import VikStorage
 import VikWire

@@ -3,7 +3,6 @@
 @_exported import VikNetwork
 @_exported import VikNode
 @_exported import VikPlatform
-@_exported import VikRaft
 @_exported import VikRecovery
 @_exported import VikService
 @_exported import VikStorage

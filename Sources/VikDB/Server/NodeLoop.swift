@@ -1,7 +1,6 @@
 import NIOCore
 import VikNode
 import VikPlatform
-import VikRaft
 import VikService
 import VikTransport
 import VikWire

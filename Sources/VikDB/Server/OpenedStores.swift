@@ -2,7 +2,6 @@ import Glibc
 import Logging
 import VikNode
 import VikPlatform
-import VikRaft
 import VikWire
 
 /// A node's two directories, locked and recovered, before the node knows its member id. Used by one thread at a time.

@@ -1,5 +1,4 @@
 import VikPlatform
-import VikRaft
 import VikWire
 
 /// Decides when a leader with a ``Weakness`` tries to hand over leadership, and to whom (invariant 46).

@@ -1,5 +1,4 @@
 import VikPlatform
-import VikRaft
 import VikWire
 
 /// How well a member could lead, from worst to best.

@@ -1,5 +1,4 @@
 import VikPlatform
-import VikRaft
 import VikStorage
 import VikWire
 

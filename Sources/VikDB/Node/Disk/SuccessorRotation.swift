@@ -1,5 +1,4 @@
 import VikPlatform
-import VikRaft
 import VikWire
 
 /// Decides whom a leader with a ``Weakness`` asks to take over. A member on an older build reports nothing about its

@@ -1,5 +1,4 @@
 import VikPlatform
-import VikRaft
 import VikWire
 
 /// Messages about stores that are not on record, or that have lost data.

@@ -1,6 +1,5 @@
 import NIOCore
 import VikPlatform
-import VikRaft
 import VikService
 import VikStorage
 import VikWire

@@ -1,7 +1,6 @@
 import NIOCore
 import Synchronization
 import VikPlatform
-import VikRaft
 import VikStorage
 import VikWire
 

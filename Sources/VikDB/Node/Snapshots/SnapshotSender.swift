@@ -1,7 +1,6 @@
 import DequeModule
 import NIOCore
 import VikPlatform
-import VikRaft
 import VikWire
 
 /// One snapshot that is being sent to one member. Confined to the node's loop. Keeps the view that it sends alive.

@@ -1,5 +1,4 @@
 import VikPlatform
-import VikRaft
 import VikWire
 
 /// This node's part in bootstrapping a cluster, from its first start until the log has an entry.

@@ -1,6 +1,5 @@
 import Logging
 import VikPlatform
-import VikRaft
 import VikService
 import VikWire
 

@@ -1,4 +1,3 @@
-import VikRaft
 import VikWire
 
 /// Remembers which violations were logged, so that each cause is logged once for each member.

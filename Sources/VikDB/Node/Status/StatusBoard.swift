@@ -1,6 +1,5 @@
 import Synchronization
 import VikPlatform
-import VikRaft
 import VikService
 import VikWire
 

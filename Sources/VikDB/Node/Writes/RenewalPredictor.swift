@@ -1,6 +1,5 @@
 import DequeModule
 import VikPlatform
-import VikRaft
 import VikStorage
 import VikWire
 

@@ -1,4 +1,3 @@
-import VikRaft
 import VikWire
 
 /// Holds back a leader's writes while its log has an unapplied entry that may revoke something. Once there is none, its

@@ -1,7 +1,6 @@
 import NIOCore
 import VikNode
 import VikPlatform
-import VikRaft
 import VikStorage
 import VikWire
 

@@ -2,7 +2,7 @@ import VikPlatform
 import VikWire
 
 /// The state that only a leader has (Raft figure 2). It exists only while the node leads.
-@usableFromInline struct Leadership {
+struct Leadership {
     /// The tick of the election.
     let since: NodeInstant
     /// The progress of the other members, and for a while of those that were removed. Invariant: sorted by member.

@@ -11,7 +11,7 @@ import VikWire
 /// This file has the state and the inputs. Each topic has its own extension: `RaftCore+Election`, `+Replication`,
 /// `+Persistence`, `+ReadIndex`, `+Membership`, `+MembershipChange`, `+Stores`, `+Snapshot`, `+Violations`.
 /// `Invariants` checks the formulas that the fields document.
-public struct RaftCore {
+package struct RaftCore {
     package let id: MemberID
     package let store: StoreID
     package let options: RaftOptions
@@ -33,7 +33,7 @@ public struct RaftCore {
     /// Nil unless this node is a candidate or pre-candidate. Invariant: nil while this node leads.
     var candidacy: Candidacy?
     /// Nil unless this node leads.
-    @usableFromInline var leadership: Leadership?
+    var leadership: Leadership?
     /// The index up to which this log is known to match the current leader's. Invariant: `verified <= lastIndex`.
     var verified: LogIndex = 0
     /// The leader has not been told yet how much of `verified` is durable.
@@ -104,8 +104,7 @@ public struct RaftCore {
         guard let candidacy else { return .follower }
         return candidacy.isPreVote ? .preCandidate : .candidate
     }
-    /// Inlined, because the shell would copy the whole core for a call.
-    @inlinable public var isLeader: Bool { leadership != nil }
+    package var isLeader: Bool { leadership != nil }
     package var lastIndex: LogIndex { log.lastIndex }
     /// The last entry that this node's disk has.
     package var durableIndex: LogIndex { log.stable }

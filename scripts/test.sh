@@ -28,7 +28,9 @@ if [ -n "${VIK_STALLS:-}" ]; then selection+=(--stalls "$VIK_STALLS"); fi
 if [ -n "${VIK_SEED:-}" ]; then selection+=(--verbose); fi
 
 # `swift test` would rebuild everything with testable imports. The tests need none, because they have `package` access.
-# Without the check of imports, a module could use any other that happens to be built before it.
-scripts/swift-build.sh "${folder[@]}" --build-tests --explicit-target-dependency-import-check error "$@"
+# Without the check of imports, a module could use any other that happens to be built before it. A cached plan
+# would skip that check.
+scripts/swift-build.sh "${folder[@]}" --build-tests --disable-build-manifest-caching \
+    --explicit-target-dependency-import-check error "$@"
 products=$(scripts/swift-build.sh "${folder[@]}" --show-bin-path)
 exec scripts/run-tests.py "$products/VikDBPackageTests.xctest" "${selection[@]}"

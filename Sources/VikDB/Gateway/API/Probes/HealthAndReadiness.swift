@@ -44,7 +44,7 @@ package struct ProbeText {
     private static func applyFailure(_ status: NodeStatus) -> String? {
         if let percent = status.incomingSnapshotPercent { return "receiving a snapshot: \(percent) %" }
         if let stall = status.applyStall { return stall }
-        return status.isCatchingUp ? "no leader has confirmed yet that nothing is missing here" : nil
+        return status.isCatchingUp ? "this node has not caught up with a leader yet" : nil
     }
 
     /// - Parameter failure: why the check has failed, or nil if it has passed.

@@ -385,6 +385,12 @@ import VikWire
             #expect(client.request("GET", "/livez")?.status == 200)
             #expect(client.request("GET", "/health")?.json["error"] as? String == "a write is out")
             #expect(client.request("GET", "/cluster/status")?.json["trouble"] as? String == "a write is out")
+            var catchingUp = ScriptedService.leader
+            catchingUp.isCatchingUp = true
+            gateway.service.status = catchingUp
+            let behind = try #require(client.request("GET", "/readyz"))
+            #expect(behind.status == 503)
+            #expect(behind.text.contains("failed applied: this node has not caught up with a leader yet\n"))
             var full = ScriptedService.leader
             full.isDiskFull = true
             full.rejectedFile = "/data/000007.sst"

@@ -30,6 +30,8 @@ SECTION_TITLE = re.compile(r"^([A-Z][A-Z0-9 ,'&/-]*):$", re.MULTILINE)
 # A help text may end with a line that points to more help, or to the pages that this script writes.
 POINTER = re.compile(r"^(?:  See '.*' for detailed help\.| {0,2}\S.*docs/\S+\.md.*)\n*\Z", re.MULTILINE)
 DEFAULT = re.compile(r" \(default: (.*)\)$")
+# A flag that this many commands share is described only once.
+SHARED_FLAG_USES = 4
 
 
 class Entry(NamedTuple):
@@ -117,38 +119,57 @@ def spelling(entry: Entry) -> str:
     return re.sub(r"(-[a-z0-9-]+), -\1(?![a-z0-9-])", r"\1", entry.label)
 
 
+def argument_row(entry: Entry) -> list[str]:
+    meaning = entry.description
+    if "|" in entry.label:
+        # The label already lists the values.
+        meaning = re.sub(r" \(values: [^;)]*\)|(?<=\()values: [^;)]*; ", "", meaning)
+    return [f"`{spelling(entry)}`", markdown(meaning)]
+
+
 def argument_table(entries: list[Entry]) -> str:
-    return table(["argument", "meaning"], [[f"`{spelling(entry)}`", markdown(entry.description)] for entry in entries])
+    return table(["argument", "meaning"], [argument_row(entry) for entry in entries])
 
 
-def section(page: Help, common: list[Entry]) -> list[str]:
+def shared_flag_names(page: Help, connection: list[Entry], others: list[Entry]) -> list[str]:
+    has_connection = all(entry in page.arguments for entry in connection)
+    listed = others if has_connection else connection + others
+    names = [f"`{spelling(entry).split()[0]}`" for entry in page.arguments if entry in listed]
+    return ["connection", *names] if has_connection else names
+
+
+def section(page: Help, connection: list[Entry], others: list[Entry]) -> list[str]:
     level = "###" if " " in page.command else "##"
     blocks = [f"{level} {page.command}", paragraph(markdown(page.abstract)), fenced(synopsis(page))]
     if page.command == NODE_COMMAND:
         return [*blocks, NODE_FLAGS]
     blocks += discussion_blocks(page.discussion)
-    if own := [entry for entry in page.arguments if entry not in common]:
+    if own := [entry for entry in page.arguments if entry not in connection + others]:
         blocks.append(argument_table(own))
-    shared = [f"`{spelling(entry).split()[0]}`" for entry in page.arguments if entry in common]
-    if shared:
-        which = "" if len(shared) == len(common) else " " + ", ".join(shared)
-        blocks.append(paragraph(f"It takes the [common flags](#common-flags){which}."))
+    if names := shared_flag_names(page, connection, others):
+        blocks.append(paragraph(f"[Common flags](#common-flags): {', '.join(names)}."))
     return blocks
 
 
-def commands_page(vikdb: list[Help], benchmarks: list[Help]) -> list[str]:
-    uses = Counter(entry for page in vikdb for entry in page.arguments)
-    common = [entry for entry, count in uses.items() if count > len(vikdb) / 2]
+def index(groups: dict[str, list[str]]) -> str:
+    rows = []
+    for title, commands in groups.items():
+        links = [f"[`{command.removeprefix('vikdb ')}`](#{command.replace(' ', '-')})" for command in commands]
+        rows.append([title or "node", ", ".join(links)])
+    return table(["group", "commands"], rows)
 
-    groups = {name: title for page in vikdb for title, names in page.groups.items() for name in names}
-    index = [
-        [f"[`{page.command}`](#{page.command.replace(' ', '-')})", groups.get(page.command, ""),
-         markdown(page.abstract)] for page in vikdb + benchmarks]
+
+def commands_page(vikdb: list[Help], benchmarks: list[Help]) -> list[str]:
+    uses = Counter(entry for page in vikdb for entry in page.arguments if entry.label.startswith("-"))
+    connection = [entry for entry, count in uses.items() if count > len(vikdb) / 2]
+    others = [entry for entry, count in uses.items() if count >= SHARED_FLAG_USES and entry not in connection]
     blocks = [
-        "# Commands", NOTICE, table(["command", "group", "purpose"], index),
-        *section(vikdb[0], common), "### Common flags", argument_table(common)]
+        "# Commands", NOTICE, index(vikdb[0].groups | {"benchmarks": BENCHMARKS}),
+        *section(vikdb[0], connection, others), "### Common flags",
+        "Each command lists those that it takes. These are the *connection* flags:", argument_table(connection),
+        "The others are:", argument_table(others)]
     for page in vikdb[1:] + benchmarks:
-        blocks += section(page, common)
+        blocks += section(page, connection, others)
     return blocks
 
 

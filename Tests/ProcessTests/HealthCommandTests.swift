@@ -47,6 +47,22 @@ extension ProcessTests {
             #expect(try Finished.wait(for: warning, from: ["status"], at: cluster.nodes).exit == .code(0))
         }
 
+        @Test func nodeIsUnhealthyUntilItsMajorityReturns() throws {
+            let cluster = ClusterProcess()
+            defer { extendLifetime(cluster) }
+            try cluster.start()
+            for node in cluster.nodes { try node.waitUntilReady() }
+            for node in cluster.nodes.dropFirst() { node.kill() }
+            try poll(for: "an unhealthy node") {
+                let health = try cluster.nodes[0].client().request("GET", "/health")
+                return health.status == 503 && health.text.contains("no leader has been known") ? () : nil
+            }
+            try cluster.nodes[1].start()
+            try poll(for: "a healthy node") {
+                try cluster.nodes[0].client().request("GET", "/health").status == 200 ? () : nil
+            }
+        }
+
         @Test func wrongSecretIsNamedBeforeTheFirstElection() throws {
             let cluster = ClusterProcess()
             defer { extendLifetime(cluster) }

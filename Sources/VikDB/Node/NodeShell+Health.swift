@@ -13,6 +13,7 @@ extension NodeShell {
             isWriteStalled: !disk.isFull && lanes.engine.isStalled, committed: committed, applied: applied, now: now)
         health.observe(
             committed: core.commit, hasPendingEntries: core.leader != nil && core.commit < core.lastIndex, now: now)
+        health.observe(hasLeader: core.leader != nil, now: now)
         // Followers flush at about the same time, so a slow flush must not make them all decline a transfer.
         let lag = max(applier.stage.lag, health.log.delay)
         core.isBehind = lag >= options.successorLag || health.lanes.isStalled

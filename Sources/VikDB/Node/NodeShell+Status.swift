@@ -55,6 +55,7 @@ extension NodeShell {
             status.applyStall = applyStall
             status.isMajorityFull = disk.followersReservePercent != nil
             status.commitStall = commitStall
+            status.electionStall = electionStall
             status.trouble = trouble
             status.failure = failure.map { "\($0)" }
         }
@@ -91,6 +92,11 @@ extension NodeShell {
     private var commitStall: String? {
         guard health.commit.isStalled else { return nil }
         return "no pending entry has been committed for \(seconds(health.commit)) s"
+    }
+
+    private var electionStall: String? {
+        guard health.election.isStalled else { return nil }
+        return "no leader has been known for \(seconds(health.election)) s"
     }
 
     private func seconds(_ watch: StallWatch) -> Int { watch.delay.seconds }

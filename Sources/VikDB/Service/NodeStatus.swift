@@ -163,6 +163,8 @@ package struct NodeStatus: Sendable, Equatable {
     package var isMajorityFull = false
     /// Says for how long pending entries have not been committed, if that is too long.
     package var commitStall: String?
+    /// Says for how long no leader has been known, if that is longer than a failover takes.
+    package var electionStall: String?
     /// Why the node is not ready: a job hangs, or committed entries are not applied in time.
     package var diskStall: String?
     package var applyStall: String?

@@ -47,6 +47,17 @@ import VikWire
         #expect(Self.accepted(node) == [true, true, true])
     }
 
+    @Test func missingLeaderIsReportedOnlyOnceAFailoverIsOverdue() throws {
+        let node = try Self.leader()
+        node.tick(200)
+        #expect(node.status.leaderID == nil && node.status.electionStall == nil)
+        node.tick(180)
+        #expect(node.status.electionStall == "no leader has been known for 3 s")
+        node.elect()
+        node.tick(1, answeredBy: [2, 3])
+        #expect(node.status.electionStall == nil)
+    }
+
     @Test func memberThatIsDownDoesNotCountAsHavingRoom() throws {
         let node = try Self.leader()
         for _ in 0..<100 {

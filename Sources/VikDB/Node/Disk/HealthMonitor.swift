@@ -13,6 +13,9 @@ struct HealthMonitor {
     /// does not count as a stall of this node.
     private(set) var commit: StallWatch
     private var lastCommit: (index: LogIndex, at: NodeInstant) = (0, .start)
+    /// How long no leader has been known. This is no stall of this node either.
+    private(set) var election: StallWatch
+    private var leaderKnownAt: NodeInstant = .start
     /// The time without progress, indexed by the raw value of the lane.
     private(set) var idleTime = [NodeDuration](repeating: .zero, count: Lane.allCases.count)
     private var applyLag = ApplyLag()
@@ -21,6 +24,8 @@ struct HealthMonitor {
     init(_ options: NodeOptions) {
         log = StallWatch(limit: options.writeStallTime, calm: options.stallCalmTime)
         commit = StallWatch(limit: options.writeStallTime, calm: options.stallCalmTime)
+        // A normal failover may include a split vote or two.
+        election = StallWatch(limit: 5 * options.raft.electionTimeouts.upperBound, calm: options.stallCalmTime)
         lanes = StallWatch(limit: options.laneStallTime, calm: options.stallCalmTime)
         apply = StallWatch(
             limit: max(options.requestWait, options.writeStallTime), calm: options.stallCalmTime)
@@ -37,6 +42,12 @@ struct HealthMonitor {
     mutating func observe(committed: LogIndex, hasPendingEntries: Bool, now: NodeInstant) {
         if committed > lastCommit.index || !hasPendingEntries { lastCommit = (committed, now) }
         _ = commit.observe(now - lastCommit.at, at: now)
+    }
+
+    /// Measures how long no leader has been known. Call once per tick.
+    mutating func observe(hasLeader: Bool, now: NodeInstant) {
+        if hasLeader { leaderKnownAt = now }
+        _ = election.observe(now - leaderKnownAt, at: now)
     }
 
     /// Measures the delays of the log, the other lanes and the engine. Call once per tick.

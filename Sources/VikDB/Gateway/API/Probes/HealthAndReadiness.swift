@@ -60,7 +60,9 @@ package struct ProbeText {
 
 extension Response {
     static func health(_ status: NodeStatus) -> Response {
-        let error = status.complaint
+        // A new leader is published at once, but the end of the stall only after the next tick.
+        let electionStall = status.leaderID == nil ? status.electionStall : nil
+        let error = status.complaint ?? electionStall
         let isHealthy = error == nil
         return .json(isHealthy ? .ok : .serviceUnavailable, capacity: 256) { json in
             json.field("status", isHealthy ? "healthy" : "unhealthy")

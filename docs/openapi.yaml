@@ -3295,6 +3295,10 @@ components:
       description: One sentence for each certificate or CA that expires within 30 days. Absent if there is none.
       type: array
       items: {type: string}
+    ClusterFingerprint:
+      description: The same at all nodes of one cluster, and in its watches. Absent before the first election.
+      type: string
+      pattern: "^[0-9a-f]+$"
     ClusterStatus:
       oneOf:
         - title: A node without `-node-id`
@@ -3303,6 +3307,7 @@ components:
           properties:
             replication: {const: false}
             mode: {const: single-node}
+            cluster: {$ref: "#/components/schemas/ClusterFingerprint"}
             warnings: {$ref: "#/components/schemas/Warnings"}
         - title: A node of a cluster
           type: object
@@ -3324,6 +3329,7 @@ components:
             - peer_security
           properties:
             replication: {const: true}
+            cluster: {$ref: "#/components/schemas/ClusterFingerprint"}
             is_leader: {type: boolean}
             stale:
               type: boolean

@@ -63,6 +63,23 @@ extension ProcessTests {
             }
         }
 
+        @Test func endpointsOfDifferentClustersFailTheLinkCheckAndTheBenchmark() throws {
+            let singles = [try SingleNode(), try SingleNode()]
+            defer { extendLifetime(singles) }
+            let nodes = singles.map(\.process)
+            let urls = nodes.map { "http://\($0.host):\($0.apiPort)" }
+            let mismatch =
+                "\(urls[0]) (standalone) and \(urls[1]) (standalone) belong to different clusters, each with its own "
+                + "data. Check the addresses, and each node's -node-id and -cluster."
+            let health = try Finished.wait(for: "vikdb health: \(mismatch)\n", from: ["health", "-links"], at: nodes)
+            #expect(health.exit == .code(4))
+            try Finished.wait(for: "", from: ["health", "-links"], at: [nodes[0], nodes[0]])
+            try poll(for: "a rejected benchmark") {
+                let run = try Finished(Program.vikbench, ["--target", urls.joined(separator: ","), "--ops", "10"])
+                return run.exit == .code(1) && run.errors.contains(mismatch) ? () : nil
+            }
+        }
+
         @Test func wrongSecretIsNamedBeforeTheFirstElection() throws {
             let cluster = ClusterProcess()
             defer { extendLifetime(cluster) }

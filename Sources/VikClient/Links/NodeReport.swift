@@ -24,6 +24,8 @@ package struct NodeReport: Decodable, Sendable {
     package let nodeId: String?
     package let warnings: [String]?
     let replication: Bool
+    /// Nil before the first election, and before version 0.7.
+    let cluster: String?
     let memberId: String?
     let leaderId: String?
     let commitIndex: UInt64?
@@ -35,4 +37,14 @@ package struct NodeReport: Decodable, Sendable {
 
     /// Nil if the node hangs, waits to be added, or runs a version before 0.7.
     var currentPeers: [Peer]? { stale == true ? nil : peers }
+
+    /// A sentence that names two endpoints which do not share their data; nil if none are known.
+    package static func clusterMismatch(among reports: [(endpoint: APITarget, report: NodeReport)]) -> String? {
+        let known = reports.filter { $0.report.cluster != nil }
+        guard let first = known.first else { return nil }
+        guard let other = known.first(where: { $0.report.cluster != first.report.cluster }) else { return nil }
+        let names = [first, other].map { "\($0.endpoint)" + ($0.report.replication ? "" : " (standalone)") }
+        return "\(names[0]) and \(names[1]) belong to different clusters, each with its own data. Check the addresses, "
+            + "and each node's -node-id and -cluster."
+    }
 }

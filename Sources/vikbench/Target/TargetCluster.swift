@@ -39,8 +39,28 @@ struct TargetCluster: Sendable {
         ]
     }
 
-    /// Makes one request, so that a wrong address or credential is an error before the load starts.
+    /// Makes a wrong address or credential an error before the load starts.
     func probe() throws {
+        try requireAccess()
+        if targets.count > 1 { try requireOneCluster() }
+    }
+
+    /// The keys would be missing at a node of another cluster, which would look like lost writes.
+    private func requireOneCluster() throws {
+        let db = VikClient(targets: targets, timeout: Self.probeTimeout, configuration: configuration)
+        let requests = targets.map { target in
+            ConnectionSettings.eventLoops.next().makeFutureWithTask {
+                let report = try await db.send(APIRequest(.get, "/cluster/status"), to: target, for: NodeReport.self)
+                return (endpoint: target, report: report)
+            }
+        }
+        // A node that is down is reported when the keys are read back.
+        let reports = requests.compactMap { try? $0.wait() }
+        guard let mismatch = NodeReport.clusterMismatch(among: reports) else { return }
+        throw BenchmarkError("cannot use --target: \(mismatch)")
+    }
+
+    private func requireAccess() throws {
         guard let error = probe(targets) else { return }
         let hint = error.code == .unauthorized && token == nil ? "; set --token-file or VIKDB_TOKEN_FILE" : ""
         let rights = error.code == .forbidden ? "; the token needs read and write on --prefix" : ""

@@ -36,6 +36,7 @@ struct LinkSurvey: Sendable {
         let responses = await fetch(requests, db, afterFirstReport: isBrief ? endpointMargin : nil)
         let direct = responses.compactMap { response in (try? response.result.get()).map { (response.endpoint, $0) } }
         guard !direct.isEmpty else { return LinkSurvey(failed: responses) }
+        if let mismatch = NodeReport.clusterMismatch(among: direct) { return LinkSurvey(problems: [mismatch]) }
         let relays = LinkMap(direct.map(\.1)).relays.compactMap { target, relay -> (APITarget, String)? in
             direct.first { $0.1.nodeId == relay }.map { ($0.0, ClusterAnswer.Member.path(of: target) + "/status") }
         }
@@ -58,12 +59,18 @@ struct LinkSurvey: Sendable {
             if case .failure(let error) = response.result { error } else { nil }
         }
         let denial = errors.first(where: \.isDenial)
-        problems = (denial.map { [$0] } ?? errors).map { "cannot check the links: \($0.messageWithFlags)" }
+        let problems = (denial.map { [$0] } ?? errors).map { "cannot check the links: \($0.messageWithFlags)" }
+        self.init(problems: problems, failure: denial ?? errors.first)
+    }
+
+    /// A survey that has learned nothing about the links.
+    private init(problems: [String], failure: VikError? = nil) {
+        self.problems = problems
         notes = []
         warnings = []
         isComplete = false
         mayHaveLeader = false
-        failure = denial ?? errors.first
+        self.failure = failure
     }
 
     /// Sends the requests concurrently, and returns the responses that arrive in time, in the same order.

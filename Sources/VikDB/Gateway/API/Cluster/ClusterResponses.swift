@@ -8,6 +8,9 @@ extension Response {
         .json(capacity: 384) { json in
             json.field("replication", status.isReplicated)
             if status.isReplicated { json.writeReplication(of: status) } else { json.field("mode", "single-node") }
+            if status.clusterFingerprint != 0 {
+                json.field("cluster", WatchPosition.text(ofCluster: status.clusterFingerprint))
+            }
             json.writeWarnings(of: status)
         }
     }

@@ -27,7 +27,9 @@ function troubleOf(member, view) {
     // A broken link explains why a status cannot be relayed, or why the leader hears nothing.
     const isExplained = isPartlyConnected(member, view.members);
     if (!member.status && isExplained) return null;
-    if (!member.status) return isHeard(member) ? 'is replicating, but its API is not responding' : 'is not responding';
+    // A new leader counts silence from its election, even for a member that it has never heard from.
+    const isReplicating = isHeard(member) && member.contact !== undefined;
+    if (!member.status) return isReplicating ? 'is replicating, but its API is not responding' : 'is not responding';
     if (member.status.trouble) return member.status.trouble;
     if (isFull(member)) return 'has a full disk and is rejecting writes';
     if (isCutOff(member, view) && !isExplained) return 'is up but not responding to the leader';

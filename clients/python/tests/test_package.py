@@ -105,3 +105,40 @@ def test_the_fixture_keeps_only_its_own_tests_away_from_the_environments_cluster
     result = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, timeout=2 * PATIENCE)
     assert result.returncode == 0, result.stdout
     assert db.get(key).text == "precious"
+
+
+@pytest.mark.parametrize("scope", ["class", "module", "package", "session"])
+def test_a_fixture_shared_with_a_sandboxed_test_cannot_reach_the_environments_cluster(db, key, tmp_path, scope):
+    source = f"""
+        import pytest, vikdb
+        db = vikdb.Client(timeout=60)
+
+        @pytest.fixture(scope="{scope}")
+        def clean_up():
+            with pytest.raises(RuntimeError, match="function scope"):
+                db.delete("{key}")
+            yield
+            with pytest.raises(RuntimeError, match="function scope"):
+                vikdb.Client().delete("{key}")
+
+        @pytest.fixture(scope="{scope}")
+        def unrelated():
+            yield db.get("{key}")
+            assert db.get("{key}")
+
+        class TestShop:
+            def test_before(self, unrelated, clean_up):
+                assert unrelated
+
+            def test_with_the_cluster(self, clean_up, vikdb_cluster):
+                assert db.get("{key}") is None
+
+            def test_after(self):
+                assert db.get("{key}")
+        """
+    db.put(key, "precious")
+    (tmp_path / "test_example.py").write_text(textwrap.dedent(source))
+    command = [sys.executable, "-m", "pytest", "-p", "vikdb.testing"]
+    result = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, timeout=2 * PATIENCE)
+    assert result.returncode == 0, result.stdout
+    assert db.get(key).text == "precious"

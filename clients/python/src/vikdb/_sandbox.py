@@ -23,8 +23,8 @@ class Sandbox:
     def stand_in(self, session: "Session", create: Callable[[list[str]], "Session"]) -> "Session":
         if self._endpoints is None:
             raise RuntimeError(
-                "this test uses vikdb_cluster, which is not running now, so the call would reach a real cluster: "
-                "add vikdb_cluster to the arguments of the fixture that makes it"
+                "a test uses vikdb_cluster, which is not running now, so the call would reach a real cluster: "
+                "add vikdb_cluster to the arguments of the fixture that makes it, and give that fixture function scope"
             )
         return self._stand_ins.get(session) or self._stand_ins.setdefault(session, create(self._endpoints))
 

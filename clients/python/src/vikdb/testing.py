@@ -5,6 +5,7 @@ import os
 import signal
 import threading
 from collections.abc import Iterator
+from weakref import WeakKeyDictionary
 
 import pytest
 
@@ -13,6 +14,9 @@ from ._client import Client
 from ._cluster import Cluster, Node
 
 __all__ = ["Cluster", "Node", "vikdb_client", "vikdb_cluster"]
+
+# For a module, a session or another scope, the fixtures that its tests use together with `vikdb_cluster`.
+_guarded_fixtures: WeakKeyDictionary[object, set[str]] = WeakKeyDictionary()
 
 
 @contextlib.contextmanager
@@ -53,6 +57,27 @@ def _vikdb_guard(request: pytest.FixtureRequest) -> Iterator[None]:
     """Covers fixtures that are set up before `vikdb_cluster` and torn down after it, such as an autouse clean-up."""
     with _sandboxed(None) if "vikdb_cluster" in request.fixturenames else contextlib.nullcontext():
         yield
+
+
+def pytest_itemcollected(item: pytest.Item) -> None:
+    names = getattr(item, "fixturenames", ())
+    if "vikdb_cluster" in names:
+        for node in item.listchain():
+            _guarded_fixtures.setdefault(node, set()).update(names)
+
+
+@pytest.hookimpl(hookwrapper=True)
+def pytest_fixture_setup(request: pytest.FixtureRequest) -> Iterator[None]:
+    """Covers fixtures of a wider scope, which may be set up and torn down during other tests."""
+    if request.scope == "function" or request.fixturename not in _guarded_fixtures.get(request.node, ()):
+        yield
+        return
+    # Finalizers run in reverse order, so these two enclose the fixture's own.
+    teardown = contextlib.ExitStack()
+    request.addfinalizer(teardown.close)
+    with _sandboxed(None):
+        yield
+    request.addfinalizer(lambda: teardown.enter_context(_sandboxed(None)))
 
 
 @pytest.fixture

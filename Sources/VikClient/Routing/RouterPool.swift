@@ -34,7 +34,8 @@ final class RouterPool: Sendable {
     init(_ endpoints: [APITarget], _ configuration: VikClient.Configuration) {
         dialer = Dialer(
             group: configuration.eventLoopGroup ?? MultiThreadedEventLoopGroup.singleton,
-            trust: configuration.tls?.trust, token: SharedToken(configuration.token, configuration.tokenProvider),
+            trust: configuration.tls?.trust,
+            token: SharedToken(configuration.token, configuration.tokenProvider, reload: configuration.reloadToken),
             resolver: configuration.resolver ?? HostResolver(), logger: configuration.logger)
         observer = configuration.observer
         var template = RequestRouter(endpoints, dialer)

@@ -136,9 +136,11 @@ extension VikError {
         }
         guard let rejection = response.rejection else {
             let text = String(decoding: response.body.readableBytesView.prefix(Self.quotedBytes), as: UTF8.self)
+            let isGatewayError = response.status == 502 || response.status == 504
+            let detail = isGatewayError ? "a proxy got no response from a node" : text.debugDescription
             self.init(
                 response.isTemporaryFailure ? .unavailable : .unexpectedResponse,
-                "not a VikDB response (\(response.status)): \(text.debugDescription)"
+                "not a VikDB response (\(response.status)): \(detail)"
                     + (outcome == .unknown ? "; the write may have taken effect, or may still do so" : ""),
                 outcome: outcome)
             origin = .otherServer

@@ -55,6 +55,20 @@ extension ProcessTests {
             }
         }
 
+        @Test func outageBehindAProxyExitsAsUnavailable() throws {
+            let cluster = ClusterProcess()
+            try cluster.start()
+            let proxy = try NginxProxy(before: cluster)
+            defer { extendLifetime((cluster, proxy)) }
+            for node in cluster.nodes { node.kill() }
+            let arguments = ["get", "a", "-timeout", "1s", "-endpoints", "127.0.0.1:\(proxy.port)"]
+            let run = try poll(for: "the proxy's error") {
+                let run = try Finished(Program.vikdb, arguments)
+                return run.errors.contains("a proxy got no response from a node") ? run : nil
+            }
+            #expect(run.exit == .code(4))
+        }
+
         /// A rolling restart is invisible to a proxy's clients, even though all are routed to the same node.
         @Test(.tags(.realTime)) func rollingRestartFailsNoRequestBehindAProxy() throws {
             let cluster = ClusterProcess(flags: ["-forward-writes"] + ClusterProcess.stableLeaderFlags)

@@ -62,7 +62,7 @@ extension CommandFailure {
             case "key_not_found", "lease_not_found", "member_not_found", "token_not_found": ClusterStatus.notFound
             case "precondition_failed": ClusterStatus.conditionFailed
             case _ where error.outcome == .unknown: ClusterStatus.unknown
-            case _ where error.code == .unavailable && error.origin != .otherServer: ClusterStatus.unavailable
+            case _ where error.code == .unavailable: ClusterStatus.unavailable
             default: ClusterStatus.rejected
             }
         let hint = ". Start a node with \"vikdb\", or set -endpoints or VIKDB_ENDPOINTS"

@@ -13,7 +13,7 @@ struct SyncCommand: RemoteCommand {
             Each file becomes the key of the prefix and its relative path. Names that begin with a dot are skipped, \
             and a link must lead to a regular file inside the directory. Only differences are written. The command \
             prints each changed key, never a value, and then the vikdb undo that takes it back. It needs the rights \
-            read and write.
+            read and write, and the undo also needs history.
 
             A transaction holds 8 MiB and 64 changed keys, or 500 if the nodes have -max-txn-operations 1000. If \
             someone else changes one of these keys meanwhile, nothing is written and the exit status is 2. Other keys \

@@ -134,6 +134,34 @@ extension ProcessTests {
             #expect(try setup.fingerprint(of: "prod") == before)
         }
 
+        /// A restore makes node4 a founder, but the `cluster` in node1's settings still lists node2 instead.
+        @Test func emptyFounderRejoinsARestoredClusterWhoseLeaderItDoesNotList() throws {
+            let setup = try LoopbackSetup()
+            try setup.start("node1", "node2", "node3")
+            try setup.finish()
+            try setup.succeed("vikdb setup add prod 127.0.0.4 -replace node2")
+            try setup.start("node4")
+            try setup.finish()
+            try setup.administer("put key value")
+            try setup.administer("backup backup.vik")
+            for number in 1...4 { setup.kill("node\(number)") }
+
+            let addresses = [1, 3, 4].map { "127.0.0.\($0):\(setup.replicationPort)" }
+            try setup.succeed(
+                """
+                vikdb restore backup.vik -cluster \(addresses.joined(separator: ",")) -data-dir restored/%
+                rm -r node[134]/data/{wal,sstables}
+                mv restored/2/* node3/data; mv restored/3/* node4/data
+                """)
+            try setup.start("node3", "node4")
+            try poll(for: "node4 as the leader") {
+                try setup.shell.run(". prod/admin.env; vikdb transfer node4").exit == .code(0) ? () : nil
+            }
+            try setup.start("node1")
+            try setup.finish()
+            #expect(try setup.administer("get key -endpoints https://127.0.0.1:\(setup.apiPort)").hasPrefix("value"))
+        }
+
         @Test func memberAddedByHandIsNotTakenForAPlannedNode() throws {
             let setup = try LoopbackSetup(hosts: "127.0.0.1")
             try setup.start("node1")

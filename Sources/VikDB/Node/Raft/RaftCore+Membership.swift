@@ -83,8 +83,10 @@ extension RaftCore {
     /// entry, which this log may not have reached yet. Whatever follows the newest committed configuration may still be
     /// replaced, and proves nothing.
     package func mayBeNew(_ member: MemberID) -> Bool {
-        membership.latest?.member(member) == nil
-            && isAdded(member, after: membership.committed(commit: commit)?.index ?? 0)
+        guard membership.latest?.member(member) == nil else { return false }
+        // An empty log does not know the founders either. After a restore they may differ from those of `-cluster`.
+        if membership.configurations.isEmpty { return true }
+        return isAdded(member, after: membership.committed(commit: commit)?.index ?? 0)
     }
 
     private func isAdded(_ member: MemberID, after index: LogIndex) -> Bool {

@@ -125,7 +125,7 @@ extension ProcessTests {
             try setup.finish()
             setup.kill("node1")
             setup.kill("node2")
-            try setup.succeed("mv node1 lost")
+            try setup.succeed("mv node1/data lost")
             try setup.start("node1")
             let before = try setup.fingerprint(of: "prod")
             let run = try setup.shell.run("vikdb setup finish prod -timeout 100s")
@@ -160,6 +160,20 @@ extension ProcessTests {
             try setup.start("node1")
             try setup.finish()
             #expect(try setup.administer("get key -endpoints https://127.0.0.1:\(setup.apiPort)").hasPrefix("value"))
+        }
+
+        @Test func bundlesOfAFinishedClusterFoundNoOther() throws {
+            let setup = try LoopbackSetup()
+            try setup.start("node1", "node2", "node3")
+            try setup.finish()
+            for number in 1...3 { setup.kill("node\(number)") }
+            try setup.succeed("rm -r node1 node2 node3")
+            try setup.start("node1", "node2", "node3")
+            #expect(try setup.succeed("cat node?/vikdb.conf | grep -c '^join = '").output == "3\n")
+            try poll(for: "the advice to restore") {
+                let run = try setup.shell.run("vikdb setup finish prod -timeout 1s")
+                return run.errors.contains("no node has the cluster's data") ? () : nil
+            }
         }
 
         @Test func memberAddedByHandIsNotTakenForAPlannedNode() throws {

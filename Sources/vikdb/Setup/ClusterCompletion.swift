@@ -100,6 +100,9 @@ struct ClusterCompletion {
         let failures = inventory.wanted.compactMap { probes.failures[$0.name] }
         // The links to a node that does not respond at all are down too, which would add nothing.
         guard failures.isEmpty else { return failures }
+        if inventory.isSecured, inventory.wanted.allSatisfy({ probes.waiting.contains($0.name) }) {
+            return ["no node has the cluster's data: mount their disks, or restore a backup onto them"]
+        }
         let problems = await LinkSurvey.take(access.client(for: probes.responding)).problems
         return problems.isEmpty ? ["the nodes have not elected a leader yet"] : problems
     }

@@ -15,11 +15,11 @@ struct NodeBundle {
     /// The replication address.
     let address: HostPort
     let apiPort: Int
-    let start: Start
+    var start: Start
     /// The replication addresses of the founders, or of the members to join.
-    let peers: [HostPort]
+    var peers: [HostPort]
     /// Whether access tokens were enforced when the bundle was written.
-    let isSecured: Bool
+    var isSecured: Bool
     let certificate: CertificateList
     let key: [UInt8]
     let authority: CertificateList

@@ -119,23 +119,45 @@ final class SetupDirectory {
         for node in nodes {
             let hosts = node.hosts + Self.localHosts.filter { !node.hosts.contains($0) }
             let files = authority.chained(authority.sign(names: hosts, validDays: validDays))
-            // A node that joins can never found a second cluster, even if its bundle is installed on an empty disk.
-            let others = inventory.current.filter { $0.state == .member && !$0.collides(with: node) }
-            let founders = node.state == .founder ? inventory.nodes : [node]
-            if others.isEmpty, node.state == .planned {
-                throw CommandFailure("there is no other member from which \(node.name) could get the data")
-            }
-            let peers = others.isEmpty ? founders : others
+            let (start, peers) = try Self.firstStart(of: node, in: inventory)
             let bundle = NodeBundle(
                 nodeName: node.name, address: try! HostPort.parse(node.replicationAddress), apiPort: node.apiPort,
-                start: others.isEmpty ? .cluster : .join,
-                peers: peers.map { try! HostPort.parse($0.replicationAddress) },
-                isSecured: inventory.isSecured, certificate: CertificateList(pem: files.certificate)!, key: files.key,
+                start: start, peers: peers, isSecured: inventory.isSecured,
+                certificate: CertificateList(pem: files.certificate)!, key: files.key,
                 authority: CertificateList(pem: authority.files.certificate)!, clusterSecret: secret,
                 rootToken: Array((rootToken ?? "").utf8))
             try SetupFiles.write(bundle.text, to: bundlePath(of: node))
         }
         return authority.end(afterDays: validDays)
+    }
+
+    /// Makes the bundles name the current members, and keeps their credentials. Otherwise the founders' bundles would
+    /// start an empty cluster without access tokens on reinstalled machines, and clients would trust it.
+    func updateBundles(for inventory: Inventory) throws(CommandFailure) {
+        for node in inventory.wanted {
+            // A missing or damaged bundle cannot be installed, and `renew` replaces it.
+            guard let file = try SetupFiles.read(bundlePath(of: node)) else { continue }
+            guard var bundle = try? NodeBundle(parsing: file) else { continue }
+            let (start, peers) = try Self.firstStart(of: node, in: inventory)
+            bundle.start = start
+            bundle.peers = peers
+            // The bundle of an only member still founds a cluster, which is open at first.
+            bundle.isSecured = inventory.isSecured && start == .join
+            if bundle.text != file { try SetupFiles.write(bundle.text, to: bundlePath(of: node)) }
+        }
+    }
+
+    private static func firstStart(of node: Inventory.Node, in inventory: Inventory) throws(CommandFailure)
+        -> (start: NodeBundle.Start, peers: [HostPort])
+    {
+        // A node that joins can never found a second cluster, even if its bundle is installed on an empty disk.
+        let others = inventory.current.filter { $0.state == .member && !$0.collides(with: node) }
+        let founders = node.state == .founder ? inventory.nodes : [node]
+        if others.isEmpty, node.state == .planned {
+            throw CommandFailure("there is no other member from which \(node.name) could get the data")
+        }
+        let peers = others.isEmpty ? founders : others
+        return (others.isEmpty ? .cluster : .join, peers.map { try! HostPort.parse($0.replicationAddress) })
     }
 
     private func authority() throws(CommandFailure) -> CertificateAuthority {

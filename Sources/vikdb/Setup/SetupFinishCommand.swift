@@ -69,6 +69,7 @@ struct SetupFinishCommand: Subcommand {
             }
             try? await Task.sleep(for: Self.pollInterval)
         }
+        try directory.updateBundles(for: cluster.inventory)
         try directory.writeEnvironment(for: cluster.inventory)
         let names = cluster.inventory.wanted.map(\.name).joined(separator: ", ")
         let environment = directory.path(SetupDirectory.environmentFile)

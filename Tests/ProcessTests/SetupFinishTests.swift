@@ -147,12 +147,13 @@ extension ProcessTests {
             for number in 1...4 { setup.kill("node\(number)") }
 
             let addresses = [1, 3, 4].map { "127.0.0.\($0):\(setup.replicationPort)" }
-            try setup.succeed(
+            let restore = try setup.succeed(
                 """
                 vikdb restore backup.vik -cluster \(addresses.joined(separator: ",")) -data-dir restored/%
                 rm -r node[134]/data/{wal,sstables}
                 mv restored/2/* node3/data; mv restored/3/* node4/data
                 """)
+            #expect(restore.output.contains("\(addresses[2]) gets restored/3/wal and restored/3/sstables\n"))
             try setup.start("node3", "node4")
             try poll(for: "node4 as the leader") {
                 try setup.shell.run(". prod/admin.env; vikdb transfer node4").exit == .code(0) ? () : nil

@@ -158,7 +158,8 @@ extension AddressSource {
         guard !nodeName.isEmpty else {
             return AddressSource(
                 name: "the recorded address of this member",
-                advice: "If it has a new address, start all nodes with -new-addresses")
+                advice: "If these directories were restored for another machine, move them there. If this one has a "
+                    + "new address, start all nodes with -new-addresses")
         }
         let new = "NEW-HOST:\(address.port)"
         return AddressSource(

@@ -13,7 +13,7 @@ struct RestoreCommand: Subcommand {
 
             With -cluster, it creates the directories of every node. Each "%" in -wal-path and -sstable-dir is \
             replaced by the node's position in -cluster, starting at 1. Move the directories to their machines, and \
-            start the nodes with the same -cluster.
+            start the nodes with -node-id, and -cluster or -join.
 
             The result is a new cluster, which never mixes with the original. The directories must be empty or not \
             exist. The backup is verified before anything is written, and an interrupted restore can be run again.
@@ -83,6 +83,9 @@ struct RestoreCommand: Subcommand {
                 print(
                     "restored \(outcome.keys) keys\(version); the new cluster \(outcome.clusterID) "
                         + "continues after index \(outcome.index)")
+                for place in places where cluster != nil {
+                    print(LogText.escaped("\(place.address) gets \(place.logDirectory) and \(place.tableDirectory)"))
+                }
                 if outcome.tokens > 0 {
                     print(
                         "restored \(outcome.tokens) tokens as they were then; revoke again any that were revoked since")

@@ -101,7 +101,8 @@ struct NodeInstallation {
         guard isOwnData || !hasStore else {
             throw CommandFailure(
                 "\(layout.dataDirectory) holds the data of another node, or of a standalone one. If nobody needs it, "
-                    + "stop that node, move the contents of the directory away, and try again")
+                    + "stop that node, move the contents of the directory away, and try again. If it was restored for "
+                    + "this node, do the same; then stop the node, and replace its wal and sstables with those")
         }
         let credentials = [
             File(path: layout.authority, contents: bundle.authority.pem, isSecret: false),

@@ -41,6 +41,8 @@ SAMPLES_PER_LEADER = 12
 RESOURCE_TOLERANCE = 1.1
 TIME_TOLERANCE = 1.5
 MIB = 1 << 20
+# The bound of docs/benchmarking.md, for NODE_FLAGS.
+MAX_NODE_MIB = 68
 
 
 class Figure(NamedTuple):
@@ -115,7 +117,7 @@ def measure_latency(load: MixedLoad) -> dict[str, Figure]:
 
 
 def age(cluster: Cluster, load: MixedLoad, archiver: int, archive: str, minutes: float) -> list[str]:
-    """Prints the figures of each third of the time, and returns the names of those that still grow."""
+    """Prints the figures of each third of the time, and returns what is wrong with them."""
     periods: dict[str, dict[str, Figure]] = {}
     with load.running() as failed:
         for third in (1, 2, 3):
@@ -133,7 +135,11 @@ def age(cluster: Cluster, load: MixedLoad, archiver: int, archive: str, minutes:
     for name in COUNTERS:
         print_row([f"`{name}`", number(cluster.nodes[0].metric(name))])
     print(flush=True)
-    return [name for name, figure in last.items() if figure.value > middle[name].value * figure.tolerance]
+    growing = [name for name, figure in last.items() if figure.value > middle[name].value * figure.tolerance]
+    problems = [f"Still growing: {name}" for name in growing]
+    if last["node: anonymous memory, MiB"].value > MAX_NODE_MIB:
+        problems.append(f"The nodes use more than the documented {MAX_NODE_MIB} MiB")
+    return problems
 
 
 def check_values(nodes: list[Node], expected: dict[str, bytes], event: str) -> None:
@@ -186,14 +192,14 @@ def main() -> None:
         load = MixedLoad(cluster.urls.split(","), options.seed)
         try:
             with archiving(cluster, archive) as archiver:
-                growing = age(cluster, load, archiver, archive, options.minutes)
+                problems = age(cluster, load, archiver, archive, options.minutes)
                 restart_and_undo(cluster, load.values)
             restore(cluster, archive, load.values)
         except Exception:
             print_logs(cluster)
             raise
-    if growing:
-        sys.exit("Still growing: " + "; ".join(growing))
+    if problems:
+        sys.exit("\n".join(problems))
 
 
 if __name__ == "__main__":

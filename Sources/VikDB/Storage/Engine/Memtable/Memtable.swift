@@ -64,6 +64,10 @@ package final class Memtable: @unchecked Sendable {
     }
 
     deinit {
+        // glibc may keep a freed arena in its heap, and yet not reuse it for the next aligned allocation. The last
+        // page may be shared with other data.
+        let wholePageBytes = capacity - capacity % Int(getpagesize())
+        madvise(base, wholePageBytes, MADV_DONTNEED)
         base.deallocate()
         last.deallocate()
     }

@@ -222,6 +222,30 @@ import VikWire
         #expect(simulation.coverage[.readmissions] == 1)
     }
 
+    @Test(arguments: 1...4 as ClosedRange<UInt64>) func emptyStoreFollowsAnUnlistedFounder(seed: UInt64) throws {
+        let simulation = cluster(3, seed: seed)
+        let leader = try #require(simulation.startCluster())
+        simulation.run(for: Self.electionTime)
+        let peers = others(simulation, than: leader)
+        simulation.listFounders(peers, at: peers[0])
+        simulation.wipe(simulation.nodes[peers[0]], restartAfter: 10_000)
+        simulation.run(for: 20 * Self.electionTime)
+        #expect(simulation.leaderPosition == leader)
+        #expect(simulation.core(of: peers[0])?.mayVote == true)
+        finish(simulation, seed: seed)
+    }
+
+    @Test(arguments: 1...4 as ClosedRange<UInt64>) func onlyAMinorityReportsAMissingLeader(seed: UInt64) throws {
+        let simulation = cluster(3, seed: seed)
+        let leader = try #require(simulation.startCluster())
+        simulation.run(for: Self.electionTime)
+        simulation.split([[leader], others(simulation, than: leader)])
+        simulation.run(for: 10 * Self.electionTime)
+        #expect((0..<3).filter { simulation.status(of: $0)?.electionStall != nil } == [leader])
+        simulation.heal()
+        finish(simulation, seed: seed)
+    }
+
     /// liveness-heal: after any faults, a healed network and running nodes are enough to make progress.
     @Test(arguments: 1...4 as ClosedRange<UInt64>) func healing(seed: UInt64) throws {
         let simulation = cluster(5, seed: seed)

@@ -12,6 +12,8 @@ package final class SimulatedNode {
     var member: MemberID
     /// False once the machine is decommissioned: it never bootstraps again, even if it is reused.
     var isFounder: Bool
+    /// Replaces the founders' addresses in this node's `-cluster`, which a restore can leave outdated.
+    var listedFounders: [String]?
     var disk = MemoryFileSystem()
     var process: SimulatedProcess?
     var store = StoreID.zero

@@ -43,7 +43,7 @@ extension Simulation {
             let isForgetful = profile.http != nil && node.position == 0
             let process = SimulatedProcess(
                 number: makeProcessNumber(), node: node, address: address(of: node, recovered), stores: stores,
-                recovered: recovered, cluster: node.isFounder ? cluster : [],
+                recovered: recovered, cluster: node.isFounder ? node.listedFounders ?? cluster : [],
                 // Once the cluster exists, the operator removes the flag.
                 bootstrapWithout: oracle.committedIndex > 0
                     ? [] : profile.founders[node.position]?.without.map { nodes[$0].address } ?? [],
@@ -78,7 +78,8 @@ extension Simulation {
 
     private func firstPeers(of node: SimulatedNode, _ recovered: RecoveredNode) -> [MemberID: String] {
         let known = recovered.state.configurations.last?.configuration ?? joined(node, recovered)
-        let pairs = known?.members.map { ($0.id, $0.address) } ?? cluster.map { (.founder(address: $0), $0) }
+        let founders = node.listedFounders ?? cluster
+        let pairs = known?.members.map { ($0.id, $0.address) } ?? founders.map { (.founder(address: $0), $0) }
         return Dictionary(uniqueKeysWithValues: pairs)
     }
 

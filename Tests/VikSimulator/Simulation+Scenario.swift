@@ -53,6 +53,15 @@ extension Simulation {
         nodes[position].process?.shell.core
     }
 
+    package func status(of position: Int) -> NodeStatus? {
+        nodes[position].process?.board.status
+    }
+
+    /// Sets the node's `-cluster` for its next start.
+    package func listFounders(_ founders: [Int], at position: Int) {
+        nodes[position].listedFounders = founders.map { nodes[$0].address }
+    }
+
     /// Proposes a write of a fresh value at a node.
     package func put(_ key: String, at position: Int) -> UInt64 {
         issueWrite([key], client: .max, at: nodes[position])

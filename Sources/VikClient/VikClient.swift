@@ -34,8 +34,6 @@ public struct VikClient: Sendable {
         /// Told when requests and watches wait for a node.
         package var observer: @Sendable (WaitEvent) -> Void = { _ in }
         package var resolver: HostResolver?
-        /// Reads the token's file again, every few seconds while there are requests. It may block.
-        package var reloadToken: (@Sendable () -> String?)?
 
         public init(tls: TLS? = nil, token: String? = nil, maxConnections: Int = 64, usesIdempotencyKeys: Bool = true) {
             self.tls = tls

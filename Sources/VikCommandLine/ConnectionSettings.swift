@@ -116,14 +116,11 @@ package struct ConnectionSettings: Sendable {
             throw Failure(description: "\(error)")
         }
         guard let file = TokenFile.clientFile(at: path) else { return }
-        configuration.tokenProvider = { try readTokenAgain(at: file) }
-        configuration.reloadToken = { try? readTokenAgain(at: file) }
-    }
-
-    private static func readTokenAgain(at file: String) throws -> String {
-        // A pipe can be read only once, and opening it again could block.
-        var status = stat()
-        guard stat(file, &status) == 0, status.st_mode & S_IFMT == S_IFREG else { throw CancellationError() }
-        return try TokenFile.clientToken(at: file) ?? ""
+        configuration.tokenProvider = {
+            // A pipe can be read only once, and opening it again could block.
+            var status = stat()
+            guard stat(file, &status) == 0, status.st_mode & S_IFMT == S_IFREG else { throw CancellationError() }
+            return try TokenFile.clientToken(at: file) ?? ""
+        }
     }
 }

@@ -160,17 +160,6 @@ extension ProcessTests {
             try wait(for: "requests succeed again", from: process)
         }
 
-        @Test func rotatedSecretIsUsedWhileTheOldOneIsStillValid() throws {
-            try shell.run("vikdb token create web -allow read:web,write:web >web.token; vikdb token mode observe")
-            let process = try register("a", "-ttl 5s -token-file web.token")
-            defer { process.kill() }
-            try wait(for: "registered", from: process)
-            try shell.run("vikdb token rotate web >next; mv next web.token")
-            try poll(for: "a use of the new secret") {
-                try shell.run("vikdb token list").output.contains("new secret last used") ? () : nil
-            }
-        }
-
         /// Each check notes whether the key exists. The first, third and sixth fail, and the fifth hangs.
         @Test(.tags(.realTime)) func keyAppearsAfterOneSuccessAndGoesAfterTwoFailuresInARow() throws {
             let script = """

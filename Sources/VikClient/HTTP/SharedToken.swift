@@ -1,33 +1,25 @@
-import Dispatch
 import NIOCore
 import Synchronization
 
 /// The token of a client and all its connections. Thread-safe.
 final class SharedToken: Sendable {
     typealias Provider = @Sendable () async throws -> String
-    typealias Reload = @Sendable () -> String?
 
     private struct State {
         /// Empty until the provider has returned one.
         var text: String
         /// Requests that are rejected together share one call of the provider.
         var call: Task<VikError?, Never>?
-        /// Nil while a reload runs.
-        var nextReload: Instant? = .now + SharedToken.reloadInterval
     }
-
-    private static let reloadInterval: Duration = .seconds(5)
 
     private let state: Mutex<State>
     private let provider: Provider?
-    private let reload: Reload?
 
     /// Returns nil if the client has no token.
-    init?(_ text: String?, _ provider: Provider?, reload: Reload?) {
+    init?(_ text: String?, _ provider: Provider?) {
         guard text != nil || provider != nil else { return nil }
         state = Mutex(State(text: text ?? ""))
         self.provider = provider
-        self.reload = reload
     }
 
     var value: String {
@@ -38,7 +30,6 @@ final class SharedToken: Sendable {
     /// Makes sure that there is a token, and returns it.
     func obtain(until deadline: Instant, on eventLoop: any EventLoop) async throws(VikError) -> String {
         if value.isEmpty, let error = await callProvider(until: deadline, on: eventLoop) { throw error }
-        reloadIfDue()
         return value
     }
 
@@ -47,28 +38,6 @@ final class SharedToken: Sendable {
         if value == rejected { _ = await callProvider(until: deadline, on: eventLoop) }
         return value != rejected
     }
-
-    /// An operator finishes a rotation once the old secret is idle, so the new one must be used without a rejection.
-    private func reloadIfDue() {
-        guard let reload else { return }
-        let old: String? = state.withLock { state in
-            guard let due = state.nextReload, due <= .now else { return nil }
-            state.nextReload = nil
-            return state.text
-        }
-        guard let old else { return }
-        // No request waits for this, since a disk may hang.
-        DispatchQueue.global().async {
-            let new = reload().flatMap { try? VikClient.checked(token: $0) }
-            self.state.withLock { state in
-                state.nextReload = .now + Self.reloadInterval
-                // A token of another name could not renew this one's leases.
-                if let new, state.text == old, Self.name(of: new) == Self.name(of: old) { state.text = new }
-            }
-        }
-    }
-
-    private static func name(of token: String) -> Substring { token.prefix { $0 != "." } }
 
     /// A provider that ignores cancellation must not hold a request beyond its deadline, so it runs in its own task.
     ///

@@ -34,8 +34,7 @@ final class RouterPool: Sendable {
     init(_ endpoints: [APITarget], _ configuration: VikClient.Configuration) {
         dialer = Dialer(
             group: configuration.eventLoopGroup ?? MultiThreadedEventLoopGroup.singleton,
-            trust: configuration.tls?.trust,
-            token: SharedToken(configuration.token, configuration.tokenProvider, reload: configuration.reloadToken),
+            trust: configuration.tls?.trust, token: SharedToken(configuration.token, configuration.tokenProvider),
             resolver: configuration.resolver ?? HostResolver(), logger: configuration.logger)
         observer = configuration.observer
         var template = RequestRouter(endpoints, dialer)

@@ -114,17 +114,6 @@ def test_a_token_file_works_however_it_was_saved(fake_node, tmp_path, monkeypatc
     assert node.requests[0].headers["Authorization"] == "Bearer app.hunter2"
 
 
-@pytest.mark.parametrize(("content", "sent"), [("app.new", "app.new"), ("other.new", "app.old"), ("", "app.old")])
-def test_only_a_new_secret_of_the_same_token_replaces_a_valid_one(fake_node, tmp_path, monkeypatch, content, sent):
-    monkeypatch.setattr("vikdb._settings.TOKEN_RELOAD_INTERVAL", 0)
-    (tmp_path / "token").write_text("app.old")
-    node = fake_node(success(version=1))
-    db = vikdb.Client(node.url, token_file=tmp_path / "token")
-    (tmp_path / "token").write_text(content)
-    db.put("a", "b")
-    assert node.requests[0].headers["Authorization"] == f"Bearer {sent}"
-
-
 def test_neither_a_redirect_nor_a_proxy_variable_sends_a_token_elsewhere(fake_node, monkeypatch):
     stranger = fake_node(success(version=1))
     for name in ("http_proxy", "HTTP_PROXY", "ALL_PROXY"):

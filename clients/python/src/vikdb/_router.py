@@ -140,7 +140,7 @@ class Router:
             while True:
                 if pause := call.pause(now()):
                     await self.runtime.sleep(pause)
-                token = self.settings.token.current()
+                token = self.settings.token.text
                 response = await self._attempt(call, request, token)
                 if response is None:
                     continue

@@ -9,13 +9,11 @@ from urllib.parse import urlsplit
 
 from . import _sandbox
 from ._arguments import Duration, seconds
-from ._clock import now
 from ._files import FilePath, read_text
 from ._tls import TlsFiles
 
 # The cluster remembers an idempotency key for at least this long, so no retry may come later.
 MAX_TIMEOUT = 600
-TOKEN_RELOAD_INTERVAL = 5
 
 
 @dataclass(frozen=True)
@@ -66,39 +64,23 @@ class Token:
         # The program may change its directory before the file is read again.
         self._file = None if file is None else os.path.abspath(file)
         self.text = None if text is None else self._check(text, "the token")
-        if self._file is not None:
-            self.text = self._read(self._file)
-        self._read_at = now()
-
-    def current(self) -> str | None:
-        """Follows a rotation in the file without a rejection, since the operator waits for the old secret to be idle.
-
-        A token of another name is not adopted while this one works, because it could not renew this one's leases.
-        """
-        if self._file is not None and self.text and now() - self._read_at >= TOKEN_RELOAD_INTERVAL:
-            self._read_at = now()
-            text = self._read_again()
-            if text and text.partition(".")[0] == self.text.partition(".")[0]:
-                self.text = text
-        return self.text
+        self._read_file()
 
     def replace(self, rejected: str | None) -> bool:
         """Reads the file again, in case the token was rotated. Returns whether there is another token to try."""
-        self.text = self._read_again() or self.text
-        return self.text != rejected
-
-    def _read_again(self) -> str | None:
         # A pipe can be read only once, and opening it again could block.
         if self._file is None or not os.path.isfile(self._file):
-            return None
+            return False
         try:
-            return self._read(self._file)
+            self._read_file()
         except ValueError:
-            # The file may be half written. If that matters, the node's rejection is the error to report.
-            return None
+            # The file may be half written. The node's rejection is the error to report.
+            return False
+        return self.text != rejected
 
-    def _read(self, file: str) -> str:
-        return self._check(read_text(file, "token file"), f"the token in {file}")
+    def _read_file(self) -> None:
+        if self._file is not None:
+            self.text = self._check(read_text(self._file, "token file"), f"the token in {self._file}")
 
     @staticmethod
     def _check(text: str, name: str) -> str:

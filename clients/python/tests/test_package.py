@@ -74,6 +74,15 @@ def test_sigterm_to_pytest_ends_the_fixtures_nodes(tmp_path):
     assert survivors == []
 
 
+def assert_suite_passes_and_spares_key(source, db, key, tmp_path):
+    db.put(key, "precious")
+    (tmp_path / "test_example.py").write_text(textwrap.dedent(source))
+    command = [sys.executable, "-m", "pytest", "-p", "vikdb.testing"]
+    result = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, timeout=2 * PATIENCE)
+    assert result.returncode == 0, result.stdout
+    assert db.get(key).text == "precious"
+
+
 def test_the_fixture_keeps_only_its_own_tests_away_from_the_environments_cluster(db, key, tmp_path):
     source = f"""
         import asyncio, os, pytest, vikdb
@@ -99,12 +108,7 @@ def test_the_fixture_keeps_only_its_own_tests_away_from_the_environments_cluster
         def test_without_it():
             assert clients[0].get("{key}").text == "precious"
         """
-    db.put(key, "precious")
-    (tmp_path / "test_example.py").write_text(textwrap.dedent(source))
-    command = [sys.executable, "-m", "pytest", "-p", "vikdb.testing"]
-    result = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, timeout=2 * PATIENCE)
-    assert result.returncode == 0, result.stdout
-    assert db.get(key).text == "precious"
+    assert_suite_passes_and_spares_key(source, db, key, tmp_path)
 
 
 @pytest.mark.parametrize("scope", ["class", "module", "package", "session"])
@@ -136,9 +140,26 @@ def test_a_fixture_shared_with_a_sandboxed_test_cannot_reach_the_environments_cl
             def test_after(self):
                 assert db.get("{key}")
         """
-    db.put(key, "precious")
-    (tmp_path / "test_example.py").write_text(textwrap.dedent(source))
-    command = [sys.executable, "-m", "pytest", "-p", "vikdb.testing"]
-    result = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, timeout=2 * PATIENCE)
-    assert result.returncode == 0, result.stdout
-    assert db.get(key).text == "precious"
+    assert_suite_passes_and_spares_key(source, db, key, tmp_path)
+
+
+@pytest.mark.parametrize("scope", ["function", "module"])
+def test_late_finalizers_of_dynamic_fixtures_cannot_reach_the_environments_cluster(db, key, tmp_path, scope):
+    source = f"""
+        import pytest, vikdb
+        db = vikdb.Client(timeout=60)
+
+        def clean_up():
+            with pytest.raises(RuntimeError, match="real cluster"):
+                db.delete("{key}")
+
+        @pytest.fixture(scope="{scope}")
+        def factory(request):
+            return lambda: request.addfinalizer(clean_up)
+
+        def test(request):
+            create = request.getfixturevalue("factory")
+            request.getfixturevalue("vikdb_client")
+            create()
+        """
+    assert_suite_passes_and_spares_key(source, db, key, tmp_path)

@@ -4,7 +4,7 @@ import contextlib
 import os
 import signal
 import threading
-from collections.abc import Iterator
+from collections.abc import Callable, Collection, Iterator
 from weakref import WeakKeyDictionary
 
 import pytest
@@ -59,29 +59,43 @@ def _vikdb_guard(request: pytest.FixtureRequest) -> Iterator[None]:
         yield
 
 
-def pytest_itemcollected(item: pytest.Item) -> None:
-    names = getattr(item, "fixturenames", ())
-    if "vikdb_cluster" in names:
-        for node in item.listchain():
-            _guarded_fixtures.setdefault(node, set()).update(names)
+def _record_fixtures(test: pytest.Item, names: Collection[str]) -> None:
+    for node in test.listchain():
+        _guarded_fixtures.setdefault(node, set()).update(names)
+
+
+def _guard(fixture: pytest.FixtureRequest) -> contextlib.AbstractContextManager[None]:
+    is_guarded = fixture.fixturename in _guarded_fixtures.get(fixture.node, ())
+    return _sandboxed(None) if is_guarded and _sandbox.current is None else contextlib.nullcontext()
+
+
+def pytest_collection_finish(session: pytest.Session) -> None:
+    for test in session.items:
+        names = getattr(test, "fixturenames", ())
+        if "vikdb_cluster" in names:
+            _record_fixtures(test, names)
 
 
 @pytest.hookimpl(hookwrapper=True)
 def pytest_fixture_setup(request: pytest.FixtureRequest) -> Iterator[None]:
-    """Covers fixtures of a wider scope, which may be set up and torn down during other tests."""
-    if request.scope == "function" or request.fixturename not in _guarded_fixtures.get(request.node, ()):
+    """Covers fixtures that run outside `_vikdb_guard`, such as a module's, which may even run during other tests."""
+    add_finalizer = request.addfinalizer
+
+    def add_guarded_finalizer(finalizer: Callable[[], object]) -> None:
+        def finalize() -> None:
+            with _guard(request):
+                finalizer()
+
+        add_finalizer(finalize)
+
+    # pytest has no hook before a fixture's teardown, and a factory fixture adds finalizers long after its setup.
+    request.addfinalizer = add_guarded_finalizer  # type: ignore[method-assign]
+    with contextlib.nullcontext() if request.scope == "function" else _guard(request):
         yield
-        return
-    # Finalizers run in reverse order, so these two enclose the fixture's own.
-    teardown = contextlib.ExitStack()
-    request.addfinalizer(teardown.close)
-    with _sandboxed(None):
-        yield
-    request.addfinalizer(lambda: teardown.enter_context(_sandboxed(None)))
 
 
 @pytest.fixture
-def vikdb_cluster(monkeypatch: pytest.MonkeyPatch) -> Iterator[Cluster]:
+def vikdb_cluster(monkeypatch: pytest.MonkeyPatch, request: pytest.FixtureRequest) -> Iterator[Cluster]:
     """Three new nodes, which the test may kill or freeze.
 
     The VIKDB_* variables point at them, so that neither `vikdb.Client()` nor a subprocess reaches a real cluster.
@@ -92,6 +106,8 @@ def vikdb_cluster(monkeypatch: pytest.MonkeyPatch) -> Iterator[Cluster]:
     with _interrupt_at_sigterm(), Cluster() as cluster, _sandboxed(cluster.endpoints):
         monkeypatch.setenv("VIKDB_ENDPOINTS", ",".join(cluster.endpoints))
         yield cluster
+        # Only now does this include what the test has requested with `getfixturevalue`.
+        _record_fixtures(request.node, request.fixturenames)
 
 
 @pytest.fixture

@@ -73,10 +73,22 @@ extension ProcessTests {
                 + "data. Check the addresses, and each node's -node-id and -cluster."
             let health = try Finished.wait(for: "vikdb health: \(mismatch)\n", from: ["health", "-links"], at: nodes)
             #expect(health.exit == .code(4))
+            try Finished.wait(for: "vikdb status: \(mismatch)\n", from: ["status"], at: nodes)
             try Finished.wait(for: "", from: ["health", "-links"], at: [nodes[0], nodes[0]])
             try poll(for: "a rejected benchmark") {
                 let run = try Finished(Program.vikbench, ["--target", urls.joined(separator: ","), "--ops", "10"])
                 return run.exit == .code(1) && run.errors.contains(mismatch) ? () : nil
+            }
+        }
+
+        @Test func linkCheckFailsIfOnlySomeEndpointsDenyAccess() throws {
+            let singles = [try SingleNode(), try SingleNode()]
+            defer { extendLifetime(singles) }
+            let shell = CommandShell(singles[1])
+            try shell.run("VIKDB_TOKEN=$(vikdb token create a -allow admin) vikdb token mode enforce")
+            try poll(for: "a failed check") {
+                let run = try Finished(["health", "-links"], at: singles.map(\.process))
+                return run.exit == .code(4) && run.errors.contains("may belong to another cluster") ? () : nil
             }
         }
 

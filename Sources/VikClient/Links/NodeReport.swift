@@ -1,5 +1,7 @@
 /// What a node's `/cluster/status` says about its links and its members.
 package struct NodeReport: Decodable, Sendable {
+    package typealias Response = (endpoint: APITarget, result: Result<NodeReport, VikError>)
+
     package struct Member: Decodable, Sendable {
         let memberId: String
         let nodeId: String
@@ -38,10 +40,22 @@ package struct NodeReport: Decodable, Sendable {
     /// Nil if the node hangs, waits to be added, or runs a version before 0.7.
     var currentPeers: [Peer]? { stale == true ? nil : peers }
 
-    /// A sentence that names two endpoints which do not share their data; nil if none are known.
-    package static func clusterMismatch(among reports: [(endpoint: APITarget, report: NodeReport)]) -> String? {
-        let known = reports.filter { $0.report.cluster != nil }
+    /// A sentence that names two endpoints which differ in their cluster or their tokens; nil if none are known.
+    package static func clusterMismatch(among responses: [Response]) -> String? {
+        var known: [(endpoint: APITarget, report: NodeReport)] = []
+        var denying: [APITarget] = []
+        for (endpoint, result) in responses {
+            switch result {
+            case .success(let report) where report.cluster != nil: known.append((endpoint, report))
+            case .failure(let error) where error.code == .unauthorized: denying.append(endpoint)
+            case .success, .failure: break
+            }
+        }
         guard let first = known.first else { return nil }
+        if let other = denying.first {
+            return "\(other) denies the access that \(first.endpoint) grants. It may belong to another cluster, be "
+                + "behind, or have another root token."
+        }
         guard let other = known.first(where: { $0.report.cluster != first.report.cluster }) else { return nil }
         let names = [first, other].map { "\($0.endpoint)" + ($0.report.replication ? "" : " (standalone)") }
         return "\(names[0]) and \(names[1]) belong to different clusters, each with its own data. Check the addresses, "

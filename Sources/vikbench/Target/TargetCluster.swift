@@ -49,14 +49,10 @@ struct TargetCluster: Sendable {
     private func requireOneCluster() throws {
         let db = VikClient(targets: targets, timeout: Self.probeTimeout, configuration: configuration)
         let requests = targets.map { target in
-            ConnectionSettings.eventLoops.next().makeFutureWithTask {
-                let report = try await db.send(APIRequest(.get, "/cluster/status"), to: target, for: NodeReport.self)
-                return (endpoint: target, report: report)
-            }
+            ConnectionSettings.eventLoops.next().makeFutureWithTask { await db.report(from: target) }
         }
-        // A node that is down is reported when the keys are read back.
-        let reports = requests.compactMap { try? $0.wait() }
-        guard let mismatch = NodeReport.clusterMismatch(among: reports) else { return }
+        let responses = try requests.map { try $0.wait() }
+        guard let mismatch = NodeReport.clusterMismatch(among: responses) else { return }
         throw BenchmarkError("cannot use --target: \(mismatch)")
     }
 

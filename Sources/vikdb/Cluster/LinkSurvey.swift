@@ -17,7 +17,7 @@ struct LinkSurvey: Sendable {
     /// Set if no endpoint gave its status. A denial takes precedence.
     let failure: VikError?
 
-    private typealias Response = (endpoint: APITarget, result: Result<NodeReport, VikError>)
+    private typealias Response = NodeReport.Response
 
     /// In a brief survey, how long other endpoints get once one has reported. Their reports can also be relayed.
     private static let endpointMargin: Duration = .milliseconds(250)
@@ -36,7 +36,7 @@ struct LinkSurvey: Sendable {
         let responses = await fetch(requests, db, afterFirstReport: isBrief ? endpointMargin : nil)
         let direct = responses.compactMap { response in (try? response.result.get()).map { (response.endpoint, $0) } }
         guard !direct.isEmpty else { return LinkSurvey(failed: responses) }
-        if let mismatch = NodeReport.clusterMismatch(among: direct) { return LinkSurvey(problems: [mismatch]) }
+        if let mismatch = NodeReport.clusterMismatch(among: responses) { return LinkSurvey(problems: [mismatch]) }
         let relays = LinkMap(direct.map(\.1)).relays.compactMap { target, relay -> (APITarget, String)? in
             direct.first { $0.1.nodeId == relay }.map { ($0.0, ClusterAnswer.Member.path(of: target) + "/status") }
         }
@@ -85,7 +85,7 @@ struct LinkSurvey: Sendable {
         let start = ContinuousClock.now
         return await withTaskGroup(of: (Int, Response)?.self) { group in
             for (position, (endpoint, path)) in requests.enumerated() {
-                group.addTask { (position, (endpoint, await fetch(path, from: endpoint, db))) }
+                group.addTask { (position, await db.report(at: path, from: endpoint)) }
             }
             if let limit { group.addTask { await timeout(after: limit) } }
             var responses: [(Int, Response)] = []
@@ -105,15 +105,5 @@ struct LinkSurvey: Sendable {
     private static func timeout(after duration: Duration) async -> (Int, Response)? {
         try? await Task.sleep(for: duration)
         return nil
-    }
-
-    private static func fetch(
-        _ path: String, from endpoint: APITarget, _ db: VikClient
-    ) async -> Result<NodeReport, VikError> {
-        do {
-            return .success(try await db.send(APIRequest(.get, path), to: endpoint, for: NodeReport.self))
-        } catch {
-            return .failure(error)
-        }
     }
 }

@@ -31,6 +31,10 @@ struct StatusCommand: RemoteCommand {
         guard status.replication, let members = status.members else {
             try StandardOutput.write(line: "standalone node, not part of a cluster")
             for warning in status.warnings ?? [] { StandardError.warn("status", warning) }
+            if db.endpoints.count > 1 {
+                let survey = await LinkSurvey.take(db, isBrief: true)
+                for problem in survey.problems { StandardError.warn("status", problem) }
+            }
             if let history = try? await HistoryCapacity.status(db) { try StandardOutput.write(line: history.text) }
             return try await printArchive(db)
         }

@@ -163,6 +163,27 @@ extension ProcessTests {
             #expect(try setup.administer("get key -endpoints https://127.0.0.1:\(setup.apiPort)").hasPrefix("value"))
         }
 
+        @Test func adviceForANodeWithoutItsRestoredDataMakesItAMember() throws {
+            let setup = try LoopbackSetup()
+            try setup.start("node1", "node2", "node3")
+            try setup.finish()
+            try setup.administer("backup backup.vik")
+            for number in 1...3 { setup.kill("node\(number)") }
+            let addresses = (1...3).map { "127.0.0.\($0):\(setup.replicationPort)" }.joined(separator: ",")
+            try setup.succeed("rm -r node?/data; vikdb restore backup.vik -cluster \(addresses) -data-dir node%/data")
+            try setup.succeed("rm -r node3")
+            try setup.start("node1", "node2", "node3")
+
+            let advice = try poll(for: "the advice") {
+                let run = try setup.shell.run("vikdb setup finish prod -timeout 1s")
+                return run.errors.firstMatch(of: /vikdb (remove \S+) && vikdb (add node3 \S+)/)
+            }
+            try setup.administer(String(advice.1))
+            #expect(try setup.finish().output.contains("is no longer a member"))
+            try setup.administer(String(advice.2))
+            #expect(try setup.finish().output.contains("ready: node1, node2, node3"))
+        }
+
         @Test func bundlesOfAFinishedClusterFoundNoOther() throws {
             let setup = try LoopbackSetup()
             try setup.start("node1", "node2", "node3")

@@ -51,7 +51,11 @@ struct ClusterCompletion {
         let db = access.client(for: probes.withLeader)
         try checkPlannedNames(members)
         try await checkIsSameCluster(members, db)
+        let expected = inventory.wanted
         try update { $0.observe(members) }
+        for node in expected where inventory[node.name]?.state == .removed {
+            try StandardOutput.write(line: "\(node.name) at \(node.replicationAddress) is no longer a member.")
+        }
         let links = await LinkSurvey.take(db)
         // A node of an earlier version never reports its links.
         let areLinksUp = links.isComplete || (links.problems.isEmpty && !links.notes.isEmpty)
@@ -114,10 +118,7 @@ struct ClusterCompletion {
             return "\(node.name) has been a member, and was removed. To add it again, run: vikdb add \(node.name) "
                 + node.replicationAddress.shellQuoted
         }
-        if probes.waiting.contains(node.name) {
-            return "\(node.name) has not reached any member: check that their replication ports are open to it, and "
-                + "that \(directory.path(SetupFiles.clusterSecret)) is the secret that they use"
-        }
+        if probes.waiting.contains(node.name) { return obstacleToJoining(node, as: member, members) }
         if member.role == "learner-to-voter" { return "\(node.name) is catching up" }
         if member.role == "learner", !node.replaces.isEmpty {
             return "\(node.name) must vote before it replaces a node; run: vikdb promote \(node.name)"
@@ -125,6 +126,21 @@ struct ClusterCompletion {
         guard let status = probes.statuses[node.name] else { return "\(node.name) has not reported yet" }
         if let trouble = status.trouble { return "\(node.name): \(trouble)" }
         return status.leaderId == nil ? "\(node.name) knows no leader" : nil
+    }
+
+    private func obstacleToJoining(
+        _ node: Inventory.Node, as member: ClusterAnswer.Member, _ members: [ClusterAnswer.Member]
+    ) -> String {
+        // A restored member gets its name at its first start, and a joining node is looked up by name.
+        if member.nodeId.isEmpty, inventory.isSecured {
+            let address = node.replicationAddress.shellQuoted
+            return "\(node.name) lacks its restored wal and sstables. Put them in, or let it copy the others' data: "
+                + "vikdb remove \(address) && vikdb add \(node.name) \(address)"
+        }
+        let others = members.map(\.address).filter { $0 != member.address }.joined(separator: ",")
+        return "\(node.name) has not reached any member: check that their replication ports are open to it, that "
+            + "\(directory.path(SetupFiles.clusterSecret)) is the secret that they use, and that its vikdb.conf names "
+            + "them, as in join = \(others)"
     }
 
     private mutating func make(_ change: Inventory.Change, _ db: VikClient) async throws {

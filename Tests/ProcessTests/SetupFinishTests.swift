@@ -156,7 +156,8 @@ extension ProcessTests {
             #expect(restore.output.contains("\(addresses[2]) gets restored/3/wal and restored/3/sstables\n"))
             try setup.start("node3", "node4")
             try poll(for: "node4 as the leader") {
-                try setup.shell.run(". prod/admin.env; vikdb transfer node4").exit == .code(0) ? () : nil
+                let transfer = try setup.shell.run(". prod/admin.env; vikdb transfer node4")
+                return transfer.errors.contains("node4 is the leader already") ? () : nil
             }
             try setup.start("node1")
             try setup.finish()

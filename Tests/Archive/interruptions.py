@@ -72,6 +72,8 @@ class InterruptionTests(BucketDrill):
     def test_sigterm_during_a_multipart_upload_leaves_no_parts(self) -> None:
         self.fill(BACKUP_MEBIBYTES)
         self.environment["RCLONE_S3_UPLOAD_CUTOFF"] = "5M"
+        # A part that MinIO is still storing would create the upload's directory again after the abort.
+        self.environment["RCLONE_S3_UPLOAD_CONCURRENCY"] = "1"
         uploads = self.minio.unfinished_uploads()
         silence = self.proxy.inject(Effect.IGNORE, is_second_part)
         archiver = self.follow()

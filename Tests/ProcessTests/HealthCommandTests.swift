@@ -81,6 +81,19 @@ extension ProcessTests {
             }
         }
 
+        @Test func endpointOfAnotherClusterDoesNotHideBrokenLinks() throws {
+            let clusters = [ClusterProcess(), ClusterProcess()]
+            defer { extendLifetime(clusters) }
+            for cluster in clusters { try cluster.start() }
+            for node in clusters.flatMap(\.nodes) { try node.waitUntilReady() }
+            clusters[0].nodes[2].kill()
+            let endpoints = [clusters[0].nodes[0], clusters[1].nodes[2]]
+            try poll(for: "both warnings") {
+                let errors = try Finished(["status"], at: endpoints).errors
+                return errors.contains("different clusters") && errors.contains("node3 is down") ? () : nil
+            }
+        }
+
         @Test func linkCheckFailsIfOnlySomeEndpointsDenyAccess() throws {
             let singles = [try SingleNode(), try SingleNode()]
             defer { extendLifetime(singles) }

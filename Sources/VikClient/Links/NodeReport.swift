@@ -25,9 +25,9 @@ package struct NodeReport: Decodable, Sendable {
 
     package let nodeId: String?
     package let warnings: [String]?
-    let replication: Bool
+    package let replication: Bool
     /// Nil before the first election, and before version 0.7.
-    let cluster: String?
+    package let cluster: String?
     let memberId: String?
     let leaderId: String?
     let commitIndex: UInt64?

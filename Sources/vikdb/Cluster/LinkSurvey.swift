@@ -34,22 +34,29 @@ struct LinkSurvey: Sendable {
         let start = ContinuousClock.now
         let requests = (endpoints ?? db.endpoints).map { ($0, "/cluster/status") }
         let responses = await fetch(requests, db, afterFirstReport: isBrief ? endpointMargin : nil)
-        let direct = responses.compactMap { response in (try? response.result.get()).map { (response.endpoint, $0) } }
+        let direct = reportsOfFirstCluster(in: responses)
         guard !direct.isEmpty else { return LinkSurvey(failed: responses) }
-        if let mismatch = NodeReport.clusterMismatch(among: responses) { return LinkSurvey(problems: [mismatch]) }
         let relays = LinkMap(direct.map(\.1)).relays.compactMap { target, relay -> (APITarget, String)? in
             direct.first { $0.1.nodeId == relay }.map { ($0.0, ClusterAnswer.Member.path(of: target) + "/status") }
         }
         let limit: Duration? = isBrief ? start.duration(to: .now) + relayMargin : nil
         let relayed = await fetch(relays, db, within: limit).compactMap { try? $0.result.get() }
-        return LinkSurvey(LinkMap(direct.map(\.1) + relayed))
+        return LinkSurvey(LinkMap(direct.map(\.1) + relayed), mismatch: NodeReport.clusterMismatch(among: responses))
     }
 
-    private init(_ map: LinkMap) {
-        problems = map.problems
+    /// Two clusters may use the same names, so their reports must not share a map.
+    private static func reportsOfFirstCluster(in responses: [Response]) -> [(APITarget, NodeReport)] {
+        let reports = responses.compactMap { response in (try? response.result.get()).map { (response.endpoint, $0) } }
+        let clusters = reports.map(\.1).filter(\.replication).compactMap(\.cluster)
+        guard let cluster = clusters.first else { return reports }
+        return reports.filter { _, report in report.cluster == nil || report.cluster == cluster }
+    }
+
+    private init(_ map: LinkMap, mismatch: String?) {
+        problems = (mismatch.map { [$0] } ?? []) + map.problems
         notes = map.notes
         warnings = map.warnings
-        isComplete = map.isComplete
+        isComplete = map.isComplete && mismatch == nil
         mayHaveLeader = map.mayHaveLeader
         failure = nil
     }
@@ -59,18 +66,12 @@ struct LinkSurvey: Sendable {
             if case .failure(let error) = response.result { error } else { nil }
         }
         let denial = errors.first(where: \.isDenial)
-        let problems = (denial.map { [$0] } ?? errors).map { "cannot check the links: \($0.messageWithFlags)" }
-        self.init(problems: problems, failure: denial ?? errors.first)
-    }
-
-    /// A survey that has learned nothing about the links.
-    private init(problems: [String], failure: VikError? = nil) {
-        self.problems = problems
+        problems = (denial.map { [$0] } ?? errors).map { "cannot check the links: \($0.messageWithFlags)" }
         notes = []
         warnings = []
         isComplete = false
         mayHaveLeader = false
-        self.failure = failure
+        failure = denial ?? errors.first
     }
 
     /// Sends the requests concurrently, and returns the responses that arrive in time, in the same order.

@@ -185,7 +185,7 @@ extension ProcessTests {
             #expect(try setup.finish().output.contains("ready: node1, node2, node3"))
         }
 
-        @Test func bundlesOfAFinishedClusterFoundNoOther() throws {
+        @Test func reinstalledNodesDoNotStartANewCluster() throws {
             let setup = try LoopbackSetup()
             try setup.start("node1", "node2", "node3")
             try setup.finish()
@@ -197,6 +197,16 @@ extension ProcessTests {
                 let run = try setup.shell.run("vikdb setup finish prod -timeout 1s")
                 return run.errors.contains("no node has the cluster's data") ? () : nil
             }
+        }
+
+        @Test func reinstallingAnOnlyMemberWarnsThatItIsOpen() throws {
+            let setup = try LoopbackSetup(hosts: "127.0.0.1")
+            try setup.start("node1")
+            try setup.finish()
+            setup.kill("node1")
+            try setup.succeed("rm -r node1 && vikdb setup renew prod")
+            let install = try setup.succeed("vikdb setup install prod/node1.bundle -into node1")
+            #expect(install.output.contains("open to any client"), "\(install.output)")
         }
 
         @Test func memberAddedByHandIsNotTakenForAPlannedNode() throws {

@@ -141,8 +141,7 @@ final class SetupDirectory {
             let (start, peers) = try Self.firstStart(of: node, in: inventory)
             bundle.start = start
             bundle.peers = peers
-            // The bundle of an only member still founds a cluster, which is open at first.
-            bundle.isSecured = inventory.isSecured && start == .join
+            bundle.isSecured = inventory.isSecured
             if bundle.text != file { try SetupFiles.write(bundle.text, to: bundlePath(of: node)) }
         }
     }

@@ -48,7 +48,8 @@ struct SetupInstallCommand: Subcommand {
             let mayBeInterrupted = installation.kind == .unchanged && installation.hasNeverRun
             guard installation.kind == .new || mayBeInterrupted else { return }
             try start(layout)
-            if !bundle.isSecured { print(SetupInstructions.openClusterNotice) }
+            // The bundle of an only member always starts a new cluster, which is open at first.
+            if !bundle.isSecured || bundle.start == .cluster { print(SetupInstructions.openClusterNotice) }
         }
     }
 

@@ -140,7 +140,7 @@ struct ClusterCompletion {
         let others = members.map(\.address).filter { $0 != member.address }.joined(separator: ",")
         return "\(node.name) has not reached any member: check that their replication ports are open to it, that "
             + "\(directory.path(SetupFiles.clusterSecret)) is the secret that they use, and that its vikdb.conf names "
-            + "them, as in join = \(others)"
+            + "them. If it does not, replace its cluster or join line with join = \(others) and restart it"
     }
 
     private mutating func make(_ change: Inventory.Change, _ db: VikClient) async throws {

@@ -26,7 +26,8 @@ struct SetupFinishCommand: Subcommand {
         discussion: """
             The first time, it creates an admin token and enforces access tokens. After vikdb setup add, it adds the \
             new node and removes the one that it replaces. It changes no other member. Each time it writes admin.env \
-            in the directory, which sets the variables that other commands need.
+            in the directory, which sets the variables that other commands need, and lists the current members in the \
+            bundles.
 
             It can be interrupted and repeated.
             """)

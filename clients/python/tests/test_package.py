@@ -163,3 +163,31 @@ def test_late_finalizers_of_dynamic_fixtures_cannot_reach_the_environments_clust
             create()
         """
     assert_suite_passes_and_spares_key(source, db, key, tmp_path)
+
+
+@pytest.mark.parametrize("scope", ["function", "module"])
+def test_subprocesses_of_fixtures_cannot_reach_the_environments_cluster(db, key, tmp_path, scope):
+    source = f"""
+        import os, pytest, subprocess
+
+        def statuses(command):
+            yield os.system(command)
+            yield subprocess.call(command, shell=True)
+            yield subprocess.call(command, shell=True, env=dict(os.environ, COLOR="no"))
+
+        @pytest.fixture(scope="{scope}")
+        def clean_up():
+            assert all(statuses("vikdb delete {key}"))
+            yield
+            assert all(statuses("vikdb delete {key}"))
+            assert "add-vikdb_cluster" in subprocess.getoutput("vikdb get {key}")
+            own = dict(os.environ, VIKDB_ENDPOINTS="own")
+            assert subprocess.check_output(["printenv", "VIKDB_ENDPOINTS"], env=own).split() == [b"own"]
+
+        def test_with_the_cluster(clean_up, vikdb_cluster):
+            assert not any(statuses("vikdb put {key} changed -timeout 60s"))
+
+        def test_without_it():
+            assert not any(statuses("vikdb get {key} -timeout 60s"))
+        """
+    assert_suite_passes_and_spares_key(source, db, key, tmp_path)

@@ -20,6 +20,10 @@ class Sandbox:
         self._endpoints = endpoints
         self._stand_ins: dict[Session, Session] = {}
 
+    @property
+    def has_nodes(self) -> bool:
+        return self._endpoints is not None
+
     def stand_in(self, session: "Session", create: Callable[[list[str]], "Session"]) -> "Session":
         if self._endpoints is None:
             raise RuntimeError(
@@ -38,7 +42,7 @@ class Sandbox:
 
     def admits(self, birthplace: "Sandbox | None") -> bool:
         """Whether a client that read the environment in that sandbox may go where the environment told it to."""
-        return birthplace is self and self._endpoints is not None
+        return birthplace is self and self.has_nodes
 
 
 current: Sandbox | None = None

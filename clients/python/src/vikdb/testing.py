@@ -12,6 +12,7 @@ import pytest
 from . import _sandbox
 from ._client import Client
 from ._cluster import Cluster, Node
+from ._subprocess_guard import guard_copied_environments, update_inherited_environment
 
 __all__ = ["Cluster", "Node", "vikdb_client", "vikdb_cluster"]
 
@@ -44,12 +45,14 @@ def _interrupt_at_sigterm() -> Iterator[None]:
 @contextlib.contextmanager
 def _sandboxed(endpoints: list[str] | None) -> Iterator[None]:
     previous = _sandbox.current
-    with contextlib.closing(_sandbox.Sandbox(endpoints)) as sandbox:
+    with contextlib.closing(_sandbox.Sandbox(endpoints)) as sandbox, guard_copied_environments():
         _sandbox.current = sandbox
+        update_inherited_environment()
         try:
             yield
         finally:
             _sandbox.current = previous
+            update_inherited_environment()
 
 
 @pytest.fixture(autouse=True)
@@ -65,8 +68,12 @@ def _record_fixtures(test: pytest.Item, names: Collection[str]) -> None:
 
 
 def _guard(fixture: pytest.FixtureRequest) -> contextlib.AbstractContextManager[None]:
+    if _sandbox.current is not None:
+        # An earlier fixture, such as `monkeypatch`, may have assigned the variables.
+        update_inherited_environment()
+        return contextlib.nullcontext()
     is_guarded = fixture.fixturename in _guarded_fixtures.get(fixture.node, ())
-    return _sandboxed(None) if is_guarded and _sandbox.current is None else contextlib.nullcontext()
+    return _sandboxed(None) if is_guarded else contextlib.nullcontext()
 
 
 def pytest_collection_finish(session: pytest.Session) -> None:
@@ -90,7 +97,8 @@ def pytest_fixture_setup(request: pytest.FixtureRequest) -> Iterator[None]:
 
     # pytest has no hook before a fixture's teardown, and a factory fixture adds finalizers long after its setup.
     request.addfinalizer = add_guarded_finalizer  # type: ignore[method-assign]
-    with contextlib.nullcontext() if request.scope == "function" else _guard(request):
+    # `_vikdb_guard` opens a sandbox that outlives its setup, so no other may be closed around it.
+    with contextlib.nullcontext() if request.scope == "function" and _sandbox.current is None else _guard(request):
         yield
 
 

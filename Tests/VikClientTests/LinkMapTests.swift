@@ -249,6 +249,19 @@ import VikClient
         #expect(map.problems == ["n3 is not a member, so it has no links to check."] && !map.isComplete)
     }
 
+    @Test func membersThatWaitToJoinDoNotCountTowardsAMajority() throws {
+        var cluster = Cluster()
+        cluster.old = [2, 3]
+        for node in [2, 3] {
+            cluster.isolate(node, "refused")
+            cluster.fields[node] = ["members": [String]()]
+        }
+        let map = try cluster.map()
+        let waits = "has no data and is waiting to join; its log says why."
+        #expect(map.problems == ["n2 \(waits)", "n3 \(waits) The voters that respond cannot elect a leader."])
+        #expect(map.notes == [])
+    }
+
     @Test func warningThatNodesShareAppearsOnce() throws {
         var cluster = Cluster()
         cluster.fields = [1: ["warnings": ["CA"]], 3: ["warnings": ["certificate", "CA"]]]

@@ -13,7 +13,8 @@ extension LinkMap {
 
     /// What could not be checked, although nothing is known to be wrong with it.
     package var notes: [String] {
-        let old = nodes.filter { $0.report != nil && $0.report?.currentPeers == nil && $0.report?.trouble == nil }
+        let running = nodes.filter { !isDown($0) }
+        let old = running.filter { $0.report != nil && $0.report?.currentPeers == nil && $0.report?.trouble == nil }
         return old.map { "\($0.label) runs an earlier version, which does not report its links." }
             + (hasOnlyOutsiders ? [] : outsiderSentences)
     }
@@ -44,6 +45,7 @@ extension LinkMap {
         if let rejected = failures.first(where: { Self.rejections.contains($0.1.cause) }) {
             return "\(senders) cannot reach \(Self.destination(node))\(Self.reason(rejected.1))."
         }
+        if node.isJoining { return "\(node.label) has no data and is waiting to join; its log says why." }
         let place = node.name == nil ? "" : node.address.map { " at \($0)" } ?? ""
         return "\(node.label) is down or cut off: \(senders) cannot reach it\(place)\(Self.reason(failures.first?.1))."
     }

@@ -11,6 +11,8 @@ package struct LinkMap: Sendable {
         var report: NodeReport?
 
         var label: String { name ?? address ?? id }
+        /// Such a node serves its API, but opens its replication port only once a majority has confirmed it.
+        var isJoining: Bool { report?.members?.isEmpty == true && report?.memberId == nil }
     }
 
     /// Ordered by label.
@@ -97,8 +99,8 @@ package struct LinkMap: Sendable {
         return !states.isEmpty && !states.contains(true)
     }
 
-    /// Whether there is no sign of life from the node.
-    func isDown(_ node: Node) -> Bool { node.report == nil && isIsolated(node) }
+    /// Whether there is no sign that the node takes part in replication.
+    func isDown(_ node: Node) -> Bool { (node.report == nil || node.isJoining) && isIsolated(node) }
 
     /// The smallest sets of voters whose loss would leave no candidate that can exchange messages with a majority. If
     /// there is none already, that is the empty set. Unknown links count as working.

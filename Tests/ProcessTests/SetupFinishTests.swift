@@ -177,7 +177,7 @@ extension ProcessTests {
 
             let advice = try poll(for: "the advice") {
                 let run = try setup.shell.run("vikdb setup finish prod -timeout 1s")
-                return run.errors.firstMatch(of: /vikdb (remove \S+) && vikdb (add node3 \S+)/)
+                return run.errors.firstMatch(of: /vikdb (remove .+) && vikdb (add node3 \S+ -endpoints \S+)/)
             }
             try setup.administer(String(advice.1))
             #expect(try setup.finish().output.contains("is no longer a member"))
@@ -196,6 +196,19 @@ extension ProcessTests {
             try poll(for: "the advice to restore") {
                 let run = try setup.shell.run("vikdb setup finish prod -timeout 1s")
                 return run.errors.contains("no node has the cluster's data") ? () : nil
+            }
+        }
+
+        @Test func reinstalledMajorityIsReportedAsMissingData() throws {
+            let setup = try LoopbackSetup()
+            try setup.start("node1", "node2", "node3")
+            try setup.finish()
+            for name in ["node2", "node3"] { setup.kill(name) }
+            try setup.succeed("rm -r node2 node3")
+            try setup.start("node2", "node3")
+            try poll(for: "the advice for a lost majority") {
+                let run = try setup.shell.run("vikdb setup finish prod -timeout 1s")
+                return run.errors.contains("no majority without the data of node2, node3") ? () : nil
             }
         }
 

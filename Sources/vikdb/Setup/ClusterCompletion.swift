@@ -67,7 +67,8 @@ struct ClusterCompletion {
             return ["the members are changing"]
         }
         var obstacles = inventory.wanted.compactMap { probes.failures[$0.name] ?? obstacle(for: $0, members, probes) }
-        obstacles += links.problems
+        // A node that has not joined yet would be reported as down.
+        if !inventory.wanted.contains(where: { probes.waiting.contains($0.name) }) { obstacles += links.problems }
         if !links.problems.isEmpty, case .remove(let name)? = inventory.nextChange(members, waiting: [], keeping: []) {
             obstacles.append("\(name) stays a member until all links are up; if it is the cause, stop it")
         }
@@ -107,6 +108,14 @@ struct ClusterCompletion {
         if inventory.isSecured, inventory.wanted.allSatisfy({ probes.waiting.contains($0.name) }) {
             return ["no node has the cluster's data: mount their disks, or restore a backup onto them"]
         }
+        let members = inventory.current.filter { $0.state == .member }.map(\.name)
+        let empty = members.filter(probes.waiting.contains)
+        if inventory.isSecured, !empty.isEmpty, 2 * empty.count >= members.count {
+            return [
+                "there is no majority without the data of \(empty.joined(separator: ", ")): mount the disks, or put in "
+                    + "the restored data. If it is gone, see \"A lost majority\" in docs/backup-and-recovery.md"
+            ]
+        }
         let problems = await LinkSurvey.take(access.client(for: probes.responding)).problems
         return problems.isEmpty ? ["the nodes have not elected a leader yet"] : problems
     }
@@ -118,7 +127,7 @@ struct ClusterCompletion {
             return "\(node.name) has been a member, and was removed. To add it again, run: vikdb add \(node.name) "
                 + node.replicationAddress.shellQuoted
         }
-        if probes.waiting.contains(node.name) { return obstacleToJoining(node, as: member, members) }
+        if probes.waiting.contains(node.name) { return obstacleToJoining(node, as: member, members, probes) }
         if member.role == "learner-to-voter" { return "\(node.name) is catching up" }
         if member.role == "learner", !node.replaces.isEmpty {
             return "\(node.name) must vote before it replaces a node; run: vikdb promote \(node.name)"
@@ -129,13 +138,15 @@ struct ClusterCompletion {
     }
 
     private func obstacleToJoining(
-        _ node: Inventory.Node, as member: ClusterAnswer.Member, _ members: [ClusterAnswer.Member]
+        _ node: Inventory.Node, as member: ClusterAnswer.Member, _ members: [ClusterAnswer.Member], _ probes: NodeProbes
     ) -> String {
         // A restored member gets its name at its first start, and a joining node is looked up by name.
         if member.nodeId.isEmpty, inventory.isSecured {
             let address = node.replicationAddress.shellQuoted
+            // After a restore onto other machines, admin.env still names the old ones.
+            let flag = "-endpoints " + probes.withLeader.map(\.endpoint).joined(separator: ",").shellQuoted
             return "\(node.name) lacks its restored wal and sstables. Put them in, or let it copy the others' data: "
-                + "vikdb remove \(address) && vikdb add \(node.name) \(address)"
+                + "vikdb remove \(address) \(flag) && vikdb add \(node.name) \(address) \(flag)"
         }
         let others = members.map(\.address).filter { $0 != member.address }.joined(separator: ",")
         return "\(node.name) has not reached any member: check that their replication ports are open to it, that "

@@ -169,6 +169,7 @@ def test_late_finalizers_of_dynamic_fixtures_cannot_reach_the_environments_clust
 def test_subprocesses_of_fixtures_cannot_reach_the_environments_cluster(db, key, tmp_path, scope):
     source = f"""
         import os, pytest, subprocess
+        from unittest import mock
 
         def statuses(command):
             yield os.system(command)
@@ -178,16 +179,39 @@ def test_subprocesses_of_fixtures_cannot_reach_the_environments_cluster(db, key,
         @pytest.fixture(scope="{scope}")
         def clean_up():
             assert all(statuses("vikdb delete {key}"))
-            yield
+            with mock.patch.dict(os.environ, MODE="test"):
+                yield
             assert all(statuses("vikdb delete {key}"))
             assert "add-vikdb_cluster" in subprocess.getoutput("vikdb get {key}")
-            own = dict(os.environ, VIKDB_ENDPOINTS="own")
-            assert subprocess.check_output(["printenv", "VIKDB_ENDPOINTS"], env=own).split() == [b"own"]
+            own = dict(os.environ, VIKDB_ENDPOINTS="127.0.0.1:1")
+            assert subprocess.check_output(["printenv", "VIKDB_ENDPOINTS"], env=own).split() == [b"127.0.0.1:1"]
 
         def test_with_the_cluster(clean_up, vikdb_cluster):
             assert not any(statuses("vikdb put {key} changed -timeout 60s"))
 
         def test_without_it():
             assert not any(statuses("vikdb get {key} -timeout 60s"))
+        """
+    assert_suite_passes_and_spares_key(source, db, key, tmp_path)
+
+
+def test_saved_or_reloaded_endpoints_lead_to_the_tests_nodes(db, key, tmp_path):
+    source = f"""
+        import os, subprocess, vikdb
+        saved = dict(os.environ)
+        command = "vikdb increment {key} -timeout 60s"
+
+        def test(vikdb_cluster, monkeypatch):
+            def inherited(value):
+                monkeypatch.setenv("VIKDB_ENDPOINTS", value)
+                return subprocess.getoutput("printenv VIKDB_ENDPOINTS").split(",")
+
+            vikdb.Client(saved["VIKDB_ENDPOINTS"].split(",")[0], timeout=60).increment("{key}")
+            subprocess.check_call(command, shell=True, env=saved)
+            monkeypatch.setenv("VIKDB_ENDPOINTS", saved["VIKDB_ENDPOINTS"])
+            os.system(command)
+            assert vikdb.Client(timeout=60).increment("{key}") == 4
+            assert inherited("db.example:8080") == vikdb_cluster.endpoints
+            assert inherited(vikdb_cluster.endpoints[0]) == vikdb_cluster.endpoints[:1]
         """
     assert_suite_passes_and_spares_key(source, db, key, tmp_path)

@@ -8,29 +8,29 @@ from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from ._session import Session
+    from ._settings import Endpoint
 
 
 class Sandbox:
     """While it is `current`, clients that were configured by the environment before it use these endpoints instead.
 
     Without endpoints, as before and after the test's cluster runs, all such clients raise.
+
+    `real` is what the environment named outside the test, which a program may have saved and may use at any time.
     """
 
-    def __init__(self, endpoints: list[str] | None) -> None:
-        self._endpoints = endpoints
+    def __init__(self, endpoints: list[str] | None, real: "set[Endpoint]") -> None:
+        self.endpoints = endpoints
+        self._real = real
         self._stand_ins: dict[Session, Session] = {}
 
-    @property
-    def has_nodes(self) -> bool:
-        return self._endpoints is not None
-
     def stand_in(self, session: "Session", create: Callable[[list[str]], "Session"]) -> "Session":
-        if self._endpoints is None:
+        if self.endpoints is None:
             raise RuntimeError(
                 "a test uses vikdb_cluster, which is not running now, so the call would reach a real cluster: "
                 "add vikdb_cluster to the arguments of the fixture that makes it, and give that fixture function scope"
             )
-        return self._stand_ins.get(session) or self._stand_ins.setdefault(session, create(self._endpoints))
+        return self._stand_ins.get(session) or self._stand_ins.setdefault(session, create(self.endpoints))
 
     def close_stand_in(self, session: "Session") -> None:
         if stand_in := self._stand_ins.get(session):
@@ -40,9 +40,16 @@ class Sandbox:
         for stand_in in self._stand_ins.copy().values():
             stand_in.close()
 
-    def admits(self, birthplace: "Sandbox | None") -> bool:
+    def is_real(self, endpoints: "list[Endpoint]") -> bool:
+        return not self._real.isdisjoint(endpoints)
+
+    def allows_variable(self, endpoints: "list[Endpoint]") -> bool:
+        """A test may point the variable at its own server. Another machine's address comes from a file such as .env."""
+        return not self.is_real(endpoints) and all(endpoint.is_loopback for endpoint in endpoints)
+
+    def admits(self, birthplace: "Sandbox | None", endpoints: "list[Endpoint]") -> bool:
         """Whether a client that read the environment in that sandbox may go where the environment told it to."""
-        return birthplace is self and self.has_nodes
+        return birthplace is self and self.endpoints is not None and self.allows_variable(endpoints)
 
 
 current: Sandbox | None = None

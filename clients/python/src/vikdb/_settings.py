@@ -14,6 +14,7 @@ from ._tls import TlsFiles
 
 # The cluster remembers an idempotency key for at least this long, so no retry may come later.
 MAX_TIMEOUT = 600
+_DEFAULT_ENDPOINT = "http://localhost:8080"
 
 
 @dataclass(frozen=True)
@@ -47,6 +48,10 @@ class Endpoint:
     @property
     def authority(self) -> str:
         return f"[{self.host}]:{self.port}" if ":" in self.host else f"{self.host}:{self.port}"
+
+    @property
+    def is_loopback(self) -> bool:
+        return re.fullmatch(r"localhost|::1|127[0-9.]+", self.host) is not None
 
     def __str__(self) -> str:
         return f"{self.scheme}://{self.authority}"
@@ -119,7 +124,19 @@ class Settings:
     def diverting_sandbox(self) -> _sandbox.Sandbox | None:
         """The sandbox of the running test, if that must not reach these endpoints."""
         sandbox = _sandbox.current
-        return sandbox if sandbox and self._is_from_environment and not sandbox.admits(self._birthplace) else None
+        if sandbox is None:
+            return None
+        if self._is_from_environment:
+            return None if sandbox.admits(self._birthplace, self.endpoints) else sandbox
+        return sandbox if sandbox.is_real(self.endpoints) else None
+
+
+def endpoints_in(variable: str | None) -> list[Endpoint]:
+    """Where this value of VIKDB_ENDPOINTS leads; nowhere if it is invalid."""
+    try:
+        return _parse_endpoints(variable or _DEFAULT_ENDPOINT)
+    except ValueError:
+        return []
 
 
 def _is_in_environment(endpoints: list[Endpoint]) -> bool:
@@ -132,7 +149,7 @@ def _is_in_environment(endpoints: list[Endpoint]) -> bool:
 
 def _parse_endpoints(urls: str | Iterable[str] | None) -> list[Endpoint]:
     if urls is None:
-        urls = _variable("VIKDB_ENDPOINTS") or "http://localhost:8080"
+        urls = _variable("VIKDB_ENDPOINTS") or _DEFAULT_ENDPOINT
     if isinstance(urls, str):
         urls = [url for url in urls.split(",") if url.strip()]
     endpoints = list(dict.fromkeys(map(Endpoint.parse, urls)))

@@ -12,12 +12,19 @@ import pytest
 from . import _sandbox
 from ._client import Client
 from ._cluster import Cluster, Node
-from ._subprocess_guard import guard_copied_environments, update_inherited_environment
+from ._settings import Endpoint, endpoints_in
+from ._subprocess_guard import guard_subprocesses, update_inherited_environment
 
 __all__ = ["Cluster", "Node", "vikdb_client", "vikdb_cluster"]
 
 # For a module, a session or another scope, the fixtures that its tests use together with `vikdb_cluster`.
 _guarded_fixtures: WeakKeyDictionary[object, set[str]] = WeakKeyDictionary()
+# What the environment named while modules were imported. A fixture may change the variable, but not their copies.
+_endpoints_at_import: set[Endpoint] = set(endpoints_in(os.environ.get("VIKDB_ENDPOINTS")))
+
+
+def _real_endpoints() -> set[Endpoint]:
+    return _endpoints_at_import.union(endpoints_in(os.environ.get("VIKDB_ENDPOINTS")))
 
 
 @contextlib.contextmanager
@@ -43,9 +50,9 @@ def _interrupt_at_sigterm() -> Iterator[None]:
 
 
 @contextlib.contextmanager
-def _sandboxed(endpoints: list[str] | None) -> Iterator[None]:
+def _sandboxed(endpoints: list[str] | None, real: set[Endpoint]) -> Iterator[None]:
     previous = _sandbox.current
-    with contextlib.closing(_sandbox.Sandbox(endpoints)) as sandbox, guard_copied_environments():
+    with contextlib.closing(_sandbox.Sandbox(endpoints, real)) as sandbox, guard_subprocesses():
         _sandbox.current = sandbox
         update_inherited_environment()
         try:
@@ -58,7 +65,7 @@ def _sandboxed(endpoints: list[str] | None) -> Iterator[None]:
 @pytest.fixture(autouse=True)
 def _vikdb_guard(request: pytest.FixtureRequest) -> Iterator[None]:
     """Covers fixtures that are set up before `vikdb_cluster` and torn down after it, such as an autouse clean-up."""
-    with _sandboxed(None) if "vikdb_cluster" in request.fixturenames else contextlib.nullcontext():
+    with _sandboxed(None, _real_endpoints()) if "vikdb_cluster" in request.fixturenames else contextlib.nullcontext():
         yield
 
 
@@ -68,15 +75,12 @@ def _record_fixtures(test: pytest.Item, names: Collection[str]) -> None:
 
 
 def _guard(fixture: pytest.FixtureRequest) -> contextlib.AbstractContextManager[None]:
-    if _sandbox.current is not None:
-        # An earlier fixture, such as `monkeypatch`, may have assigned the variables.
-        update_inherited_environment()
-        return contextlib.nullcontext()
     is_guarded = fixture.fixturename in _guarded_fixtures.get(fixture.node, ())
-    return _sandboxed(None) if is_guarded else contextlib.nullcontext()
+    return _sandboxed(None, _real_endpoints()) if is_guarded and _sandbox.current is None else contextlib.nullcontext()
 
 
 def pytest_collection_finish(session: pytest.Session) -> None:
+    _endpoints_at_import.update(_real_endpoints())
     for test in session.items:
         names = getattr(test, "fixturenames", ())
         if "vikdb_cluster" in names:
@@ -97,8 +101,7 @@ def pytest_fixture_setup(request: pytest.FixtureRequest) -> Iterator[None]:
 
     # pytest has no hook before a fixture's teardown, and a factory fixture adds finalizers long after its setup.
     request.addfinalizer = add_guarded_finalizer  # type: ignore[method-assign]
-    # `_vikdb_guard` opens a sandbox that outlives its setup, so no other may be closed around it.
-    with contextlib.nullcontext() if request.scope == "function" and _sandbox.current is None else _guard(request):
+    with contextlib.nullcontext() if request.scope == "function" else _guard(request):
         yield
 
 
@@ -109,9 +112,10 @@ def vikdb_cluster(monkeypatch: pytest.MonkeyPatch, request: pytest.FixtureReques
     The VIKDB_* variables point at them, so that neither `vikdb.Client()` nor a subprocess reaches a real cluster.
     Clients that have read those variables earlier, as at a module's top level, use these nodes too during the test.
     """
+    real = _real_endpoints()
     for name in [name for name in os.environ if name.startswith("VIKDB_")]:
         monkeypatch.delenv(name)
-    with _interrupt_at_sigterm(), Cluster() as cluster, _sandboxed(cluster.endpoints):
+    with _interrupt_at_sigterm(), Cluster() as cluster, _sandboxed(cluster.endpoints, real):
         monkeypatch.setenv("VIKDB_ENDPOINTS", ",".join(cluster.endpoints))
         yield cluster
         # Only now does this include what the test has requested with `getfixturevalue`.

@@ -179,6 +179,10 @@ extension ProcessTests {
                 let run = try setup.shell.run("vikdb setup finish prod -timeout 1s")
                 return run.errors.firstMatch(of: /vikdb (remove .+) && vikdb (add node3 \S+ -endpoints \S+)/)
             }
+            try poll(for: "the same cause from status") {
+                let status = try setup.shell.run(". prod/admin.env; vikdb status")
+                return status.errors.contains("If it is node3, restart it with its restored data") ? () : nil
+            }
             try setup.administer(String(advice.1))
             #expect(try setup.finish().output.contains("is no longer a member"))
             try setup.administer(String(advice.2))
@@ -209,6 +213,10 @@ extension ProcessTests {
             try poll(for: "the advice for a lost majority") {
                 let run = try setup.shell.run("vikdb setup finish prod -timeout 1s")
                 return run.errors.contains("no majority without the data of node2, node3") ? () : nil
+            }
+            try poll(for: "the members that node1 knows") {
+                let status = try setup.shell.run(". prod/admin.env; vikdb status")
+                return status.output.contains("127.0.0.3:\(setup.replicationPort)") ? () : nil
             }
         }
 

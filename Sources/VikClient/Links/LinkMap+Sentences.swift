@@ -46,6 +46,11 @@ extension LinkMap {
             return "\(senders) cannot reach \(Self.destination(node))\(Self.reason(rejected.1))."
         }
         if node.isJoining { return "\(node.label) has no data and is waiting to join; its log says why." }
+        // A restored member gets its name at its first start, so its machine's report cannot be matched to it.
+        if node.name == nil, node.isVoter, !outsiders.isEmpty {
+            return "\(node.label) has never started as a member. If it is \(Self.list(outsiders, "or")), restart it "
+                + "with its restored data, or remove the address and add the node."
+        }
         let place = node.name == nil ? "" : node.address.map { " at \($0)" } ?? ""
         return "\(node.label) is down or cut off: \(senders) cannot reach it\(place)\(Self.reason(failures.first?.1))."
     }

@@ -101,13 +101,15 @@ extension APIRequest {
 }
 
 extension VikClient {
-    /// The cluster as its leader sees it or, if the leader does not respond, as the contacted node sees it.
+    /// The cluster as its leader sees it or, if the leader does not respond, as a contacted node sees it.
     func clusterStatus() async throws -> ClusterAnswer {
         var own = try await send(APIRequest(.get, "/cluster/status"), for: ClusterAnswer.self)
         // A node that is partitioned or not yet a member knows no leader, but the next endpoint may.
         for _ in endpoints.dropFirst() where own.replication && own.leaderId == nil {
             moveOn()
-            own = try await send(APIRequest(.get, "/cluster/status"), for: ClusterAnswer.self)
+            let next = try await send(APIRequest(.get, "/cluster/status"), for: ClusterAnswer.self)
+            // The view of a node without data would look as if the cluster had lost everything.
+            if next.members?.isEmpty != true || next.leaderId != nil { own = next }
         }
         guard own.isLeader == false, let leader = own.members?.first(where: \.leads) else { return own }
         return (try? await send(.about(leader, "/status"), for: ClusterAnswer.self)) ?? own

@@ -184,7 +184,10 @@ extension ProcessTests {
                 return status.errors.contains("If it is node3, restart it with its restored data") ? () : nil
             }
             try setup.administer(String(advice.1))
-            #expect(try setup.finish().output.contains("is no longer a member"))
+            try poll(for: "an unfinished cluster") {
+                let run = try setup.shell.run("vikdb setup finish prod -timeout 1s")
+                return run.exit == .code(4) && run.errors.contains("Stop it, or run: vikdb add node3") ? () : nil
+            }
             try setup.administer(String(advice.2))
             #expect(try setup.finish().output.contains("ready: node1, node2, node3"))
         }

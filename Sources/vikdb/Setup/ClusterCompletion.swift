@@ -52,6 +52,15 @@ struct ClusterCompletion {
         try checkPlannedNames(members)
         try await checkIsSameCluster(members, db)
         let expected = inventory.wanted
+        // As after `vikdb recover`. Dropping these would call a cluster ready that has lost its redundancy.
+        let excluded = expected.filter {
+            $0.state == .member && $0.entry(in: members) == nil && probes.waiting.contains($0.name)
+        }
+        guard excluded.isEmpty else {
+            return excluded.map {
+                "\($0.name) is waiting to join, but is no longer a member. Stop it, or run: \(addCommand($0, probes))"
+            }
+        }
         try update { $0.observe(members) }
         for node in expected where inventory[node.name]?.state == .removed {
             try StandardOutput.write(line: "\(node.name) at \(node.replicationAddress) is no longer a member.")
@@ -112,8 +121,9 @@ struct ClusterCompletion {
         let empty = members.filter(probes.waiting.contains)
         if inventory.isSecured, !empty.isEmpty, 2 * empty.count >= members.count {
             return [
-                "there is no majority without the data of \(empty.joined(separator: ", ")): mount the disks, or put in "
-                    + "the restored data. If it is gone, see \"A lost majority\" in docs/backup-and-recovery.md"
+                "there is no majority without the data of \(empty.joined(separator: ", ")): stop those nodes, mount "
+                    + "their disks or put in their restored data, and start them. If the data is gone, see "
+                    + "\"A lost majority\" in docs/backup-and-recovery.md"
             ]
         }
         let problems = await LinkSurvey.take(access.client(for: probes.responding)).problems
@@ -124,8 +134,7 @@ struct ClusterCompletion {
     private func obstacle(for node: Inventory.Node, _ members: [ClusterAnswer.Member], _ probes: NodeProbes) -> String?
     {
         guard let member = node.entry(in: members) else {
-            return "\(node.name) has been a member, and was removed. To add it again, run: vikdb add \(node.name) "
-                + node.replicationAddress.shellQuoted
+            return "\(node.name) has been a member, and was removed. To add it again, run: \(addCommand(node, probes))"
         }
         if probes.waiting.contains(node.name) { return obstacleToJoining(node, as: member, members, probes) }
         if member.role == "learner-to-voter" { return "\(node.name) is catching up" }
@@ -142,16 +151,23 @@ struct ClusterCompletion {
     ) -> String {
         // A restored member gets its name at its first start, and a joining node is looked up by name.
         if member.nodeId.isEmpty, inventory.isSecured {
-            let address = node.replicationAddress.shellQuoted
-            // After a restore onto other machines, admin.env still names the old ones.
-            let flag = "-endpoints " + probes.withLeader.map(\.endpoint).joined(separator: ",").shellQuoted
-            return "\(node.name) lacks its restored wal and sstables. Put them in, or let it copy the others' data: "
-                + "vikdb remove \(address) \(flag) && vikdb add \(node.name) \(address) \(flag)"
+            let remove = "vikdb remove \(node.replicationAddress.shellQuoted) \(endpointsFlag(probes))"
+            return "\(node.name) lacks its restored wal and sstables. Stop it, put them in and start it, or let it "
+                + "copy the others' data: \(remove) && \(addCommand(node, probes))"
         }
         let others = members.map(\.address).filter { $0 != member.address }.joined(separator: ",")
         return "\(node.name) has not reached any member: check that their replication ports are open to it, that "
             + "\(directory.path(SetupFiles.clusterSecret)) is the secret that they use, and that its vikdb.conf names "
             + "them. If it does not, replace its cluster or join line with join = \(others) and restart it"
+    }
+
+    private func addCommand(_ node: Inventory.Node, _ probes: NodeProbes) -> String {
+        "vikdb add \(node.name) \(node.replicationAddress.shellQuoted) \(endpointsFlag(probes))"
+    }
+
+    /// After a restore onto other machines, admin.env still names the old ones.
+    private func endpointsFlag(_ probes: NodeProbes) -> String {
+        "-endpoints " + probes.withLeader.map(\.endpoint).joined(separator: ",").shellQuoted
     }
 
     private mutating func make(_ change: Inventory.Change, _ db: VikClient) async throws {

@@ -215,3 +215,22 @@ def test_saved_or_reloaded_endpoints_lead_to_the_tests_nodes(db, key, tmp_path):
             assert inherited(vikdb_cluster.endpoints[0]) == vikdb_cluster.endpoints[:1]
         """
     assert_suite_passes_and_spares_key(source, db, key, tmp_path)
+
+
+def test_a_suites_own_cluster_stays_reachable_when_the_environment_names_it(db, key, tmp_path):
+    source = f"""
+        import os, pytest, vikdb, vikdb.testing
+
+        @pytest.fixture(scope="session")
+        def shared():
+            with vikdb.testing.Cluster(1) as cluster:
+                os.environ["VIKDB_ENDPOINTS"] = cluster.endpoints[0]
+                db = vikdb.Client(cluster.endpoints, timeout=60)
+                db.increment("{key}")
+                assert os.system("vikdb increment {key} -timeout 60s") == 0
+                yield db
+
+        def test(shared, vikdb_cluster):
+            assert shared.get("{key}").text == "2"
+        """
+    assert_suite_passes_and_spares_key(source, db, key, tmp_path)

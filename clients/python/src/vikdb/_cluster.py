@@ -15,6 +15,8 @@ from collections.abc import Sequence
 from pathlib import Path
 from urllib.parse import urlsplit
 
+from ._sandbox import test_node_urls
+
 # Generous, because a machine that runs tests may be busy.
 START_TIME = 60
 
@@ -116,6 +118,8 @@ class Cluster:
                 resources.callback(node.kill)
                 node.start()
             self.leader()
+            test_node_urls.update(self.endpoints)
+            resources.callback(test_node_urls.difference_update, self.endpoints)
             self._resources = resources.pop_all()
         return self
 

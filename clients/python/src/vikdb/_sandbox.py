@@ -53,3 +53,9 @@ class Sandbox:
 
 
 current: Sandbox | None = None
+# The URLs of all running `Cluster`s. They are never real, even if a fixture puts them into the environment.
+test_node_urls: set[str] = set()
+
+
+def are_test_nodes(endpoints: "list[Endpoint]") -> bool:
+    return bool(endpoints) and test_node_urls.issuperset(map(str, endpoints))

@@ -124,7 +124,7 @@ class Settings:
     def diverting_sandbox(self) -> _sandbox.Sandbox | None:
         """The sandbox of the running test, if that must not reach these endpoints."""
         sandbox = _sandbox.current
-        if sandbox is None:
+        if sandbox is None or _sandbox.are_test_nodes(self.endpoints):
             return None
         if self._is_from_environment:
             return None if sandbox.admits(self._birthplace, self.endpoints) else sandbox

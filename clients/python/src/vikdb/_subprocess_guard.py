@@ -28,9 +28,10 @@ _UNSETENV = os.unsetenv
 def _replacement(value: str | None, *, is_inherited: bool) -> str | None:
     """What a subprocess gets instead of this value of the variable; None if the value is safe."""
     sandbox = _sandbox.current
-    if sandbox is None:
+    endpoints = endpoints_in(value)
+    if sandbox is None or _sandbox.are_test_nodes(endpoints):
         return None
-    is_safe = bool(value) and sandbox.allows_variable(endpoints_in(value))
+    is_safe = bool(value) and sandbox.allows_variable(endpoints)
     if sandbox.endpoints is None:
         return None if is_safe and not is_inherited else _BLOCKED
     return None if is_safe else ",".join(sandbox.endpoints)

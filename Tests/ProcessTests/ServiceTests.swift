@@ -221,6 +221,8 @@ private final class NotifySocket {
         while messages.last != last {
             var buffer = [UInt8](repeating: 0, count: 4_096)
             let count = recv(descriptor, &buffer, buffer.count, 0)
+            // A stall interrupts a call that has a timeout, even without a signal.
+            if count < 0, errno == EINTR { continue }
             guard count > 0 else { return messages }
             messages.append(String(decoding: buffer[..<count], as: UTF8.self))
         }

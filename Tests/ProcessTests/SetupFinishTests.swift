@@ -215,7 +215,7 @@ extension ProcessTests {
             try setup.start("node2", "node3")
             try poll(for: "the advice for a lost majority") {
                 let run = try setup.shell.run("vikdb setup finish prod -timeout 1s")
-                return run.errors.contains("no majority without the data of node2, node3") ? () : nil
+                return run.errors.contains("data of node2, node3: stop those nodes, mount their disks, and") ? () : nil
             }
             try poll(for: "the members that node1 knows") {
                 let status = try setup.shell.run(". prod/admin.env; vikdb status")

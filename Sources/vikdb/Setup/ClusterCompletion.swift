@@ -120,9 +120,12 @@ struct ClusterCompletion {
         let members = inventory.current.filter { $0.state == .member }.map(\.name)
         let empty = members.filter(probes.waiting.contains)
         if inventory.isSecured, !empty.isEmpty, 2 * empty.count >= members.count {
+            // Restored members have no names at first. Beside a survivor, a restore would create a second cluster.
+            let isRestored = probes.statuses.values.contains { ($0.members ?? []).contains(where: \.nodeId.isEmpty) }
+            let remedy = isRestored ? "put in their directories from the same restore" : "mount their disks"
             return [
-                "there is no majority without the data of \(empty.joined(separator: ", ")): stop those nodes, mount "
-                    + "their disks or put in their restored data, and start them. If the data is gone, see "
+                "there is no majority without the data of \(empty.joined(separator: ", ")): stop those nodes, "
+                    + "\(remedy), and start them. If that is impossible, do not restore a backup onto them, but see "
                     + "\"A lost majority\" in docs/backup-and-recovery.md"
             ]
         }

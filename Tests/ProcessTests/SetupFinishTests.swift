@@ -223,6 +223,18 @@ extension ProcessTests {
             }
         }
 
+        @Test func finishKeepsWarningAboutAClusterThatHasShrunk() throws {
+            let setup = try LoopbackSetup()
+            try setup.start("node1", "node2", "node3")
+            #expect(try !setup.finish().errors.contains("tolerates no failure"))
+            // A linearizable read makes sure that node1 has the access tokens.
+            try setup.administer("scan -endpoints https://127.0.0.1:\(setup.apiPort)")
+            for number in 1...3 { setup.kill("node\(number)") }
+            try setup.succeed("vikdb recover node1/data -yes-i-lose-what-others-have")
+            try setup.start("node1")
+            for _ in 1...2 { #expect(try setup.finish().errors.contains("tolerates no failure")) }
+        }
+
         @Test func reinstallingAnOnlyMemberWarnsThatItIsOpen() throws {
             let setup = try LoopbackSetup(hosts: "127.0.0.1")
             try setup.start("node1")

@@ -69,6 +69,11 @@ struct ClusterCompletion {
         // A node of an earlier version never reports its links.
         let areLinksUp = links.isComplete || (links.problems.isEmpty && !links.notes.isEmpty)
         warnings = links.notes + links.warnings
+        if members.count < 3, inventory.nodes.count >= 3 {
+            warnings.append(
+                "with fewer than three members, the cluster tolerates no failure. Use vikdb setup add, or start a "
+                    + "former member without its data and run the vikdb add that it logs")
+        }
         // While a link is down, the cluster may depend on every node that runs.
         let needed: Set<String> = areLinksUp ? [] : Set(probes.statuses.keys)
         if let change = inventory.nextChange(members, waiting: probes.waiting, keeping: needed) {

@@ -113,7 +113,11 @@ extension ProcessTests {
             let warning = "vikdb health: node1 and node2 cannot reach \(address) \(Self.wrongSecret).\n"
             let health = try Finished.wait(for: warning, from: ["health"], at: [cluster.nodes[0]])
             #expect(health.exit == .code(4))
-            #expect(health.output.contains("waiting for \(address) \(Self.wrongSecret);"), "\(health.output)")
+            // The command reads readiness before the links, so that run may have printed an earlier cause.
+            try poll(for: "the same cause in the readiness check") {
+                let run = try Finished(["health"], at: [cluster.nodes[0]])
+                return run.output.contains("waiting for \(address) \(Self.wrongSecret);") ? () : nil
+            }
         }
 
         @Test func linksNeedATokenButReadinessDoesNot() throws {

@@ -81,8 +81,7 @@ struct ClusterCompletion {
             return ["the members are changing"]
         }
         var obstacles = inventory.wanted.compactMap { probes.failures[$0.name] ?? obstacle(for: $0, members, probes) }
-        // A node that has not joined yet would be reported as down.
-        if !inventory.wanted.contains(where: { probes.waiting.contains($0.name) }) { obstacles += links.problems }
+        obstacles += links.problems
         if !links.problems.isEmpty, case .remove(let name)? = inventory.nextChange(members, waiting: [], keeping: []) {
             obstacles.append("\(name) stays a member until all links are up; if it is the cause, stop it")
         }

@@ -78,6 +78,8 @@ package enum Base64 {
 
     private static func decodeLine(_ text: Span<UInt8>, _ alphabet: Alphabet) throws(Failure) -> [UInt8] {
         let count = try decodedCount(text)
+        // The initializer below would write the count to the storage that all empty arrays of the process share.
+        guard count > 0 else { return [] }
         var failure: Failure?
         // `init(capacity:initializingWith:)` would look up the type of the array's storage on each call.
         let bytes = [UInt8](unsafeUninitializedCapacity: count) { buffer, initializedCount in

@@ -8,7 +8,8 @@ cd "$(dirname "$0")/.."
 
 if [ $# = 0 ]; then set -- thread address; fi
 # Instrumented code is several times slower, so the random tests run fewer seeds unless the caller says otherwise.
-export VIK_SIM_SEEDS=${VIK_SIM_SEEDS:-20} VIK_MODEL_SEEDS=${VIK_MODEL_SEEDS:-5} VIK_TEST_SECONDS=1800
+export VIK_SIM_SEEDS=${VIK_SIM_SEEDS:-20} VIK_MODEL_SEEDS=${VIK_MODEL_SEEDS:-5}
+export VIK_TEST_SECONDS=${VIK_TEST_SECONDS:-7200}
 # Swift's runtime keeps its metadata until the process ends.
 export ASAN_OPTIONS=detect_leaks=0
 
@@ -30,10 +31,15 @@ for sanitizer in "$@"; do
         export TSAN_OPTIONS=suppressions=$PWD/$build/suppressions
     fi
     result="tests passed"
-    LD_PRELOAD=$preload scripts/test.sh --in-process "$build" --sanitize "$sanitizer" > >(tee "$build/log") 2>&1 &
+    exec 3> >(tee "$build/log")
+    logger=$!
+    LD_PRELOAD=$preload scripts/test.sh --in-process "$build" --sanitize "$sanitizer" >&3 2>&1 3>&- &
     running=$!
+    exec 3>&-
     wait "$running" || result="tests failed"
     running=
+    # Otherwise the count could miss the last reports.
+    wait "$logger"
     reports=$(grep -cE '(WARNING|ERROR): (Thread|Address)Sanitizer' "$build/log" || true)
     if [ "$result" = "tests failed" ] || [ "$reports" != 0 ]; then status=1; fi
     summary+="$sanitizer: $result, $reports reports; see $build/log"$'\n'

@@ -98,7 +98,12 @@ struct Finished {
         let logs = TemporaryDirectory()
         defer { extendLifetime(logs) }
         let child = try ChildProcess(executable, arguments, logs: logs.path + "/run")
-        exit = try child.wait(within: seconds)
+        do {
+            exit = try child.wait(within: seconds)
+        } catch {
+            let ending = "\(child.output.suffix(1_000))\(child.errors.suffix(1_000))"
+            throw TimedOut(description: "\(error); its last output was:\n\(ending)")
+        }
         output = child.output
         errors = child.errors
     }

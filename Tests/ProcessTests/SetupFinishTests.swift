@@ -68,7 +68,8 @@ extension ProcessTests {
             #expect(try setup.administer("members") == "node1\nnode2\n")
 
             try setup.administer("remove node2")
-            try setup.finish()
+            let notice = "node2 at 127.0.0.2:\(setup.replicationPort) is no longer a member.\n"
+            #expect(try setup.finish().output.contains(notice))
             #expect(try setup.administer("members") == "node1\n")
 
             // As if finish had been interrupted just after adding it.
@@ -190,6 +191,31 @@ extension ProcessTests {
             }
             try setup.administer(String(advice.2))
             #expect(try setup.finish().output.contains("ready: node1, node2, node3"))
+        }
+
+        @Test func adviceForAPartialRestoreLeadsToTheRestoredData() throws {
+            let setup = try LoopbackSetup()
+            try setup.start("node1", "node2", "node3")
+            try setup.finish()
+            try setup.administer("put key value")
+            try setup.administer("backup backup.vik")
+            for number in 1...3 { setup.kill("node\(number)") }
+            let addresses = (1...3).map { "127.0.0.\($0):\(setup.replicationPort)" }.joined(separator: ",")
+            try setup.succeed("vikdb restore backup.vik -cluster \(addresses) -data-dir restored/%")
+            try setup.succeed("rm -r node1/data node2 node3; mv restored/1 node1/data")
+            try setup.start("node1", "node2", "node3")
+            try poll(for: "the advice to complete the restore") {
+                let run = try setup.shell.run("vikdb setup finish prod -timeout 1s")
+                return run.errors.contains("node2, node3: stop those nodes, put in their directories") ? () : nil
+            }
+
+            for number in 2...3 {
+                setup.kill("node\(number)")
+                try setup.succeed("rm -r node\(number)/data; mv restored/\(number) node\(number)/data")
+            }
+            try setup.start("node2", "node3")
+            try setup.finish()
+            #expect(try setup.administer("get key").hasPrefix("value"))
         }
 
         @Test func reinstalledNodesDoNotStartANewCluster() throws {

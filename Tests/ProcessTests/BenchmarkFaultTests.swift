@@ -114,6 +114,13 @@ extension ProcessTests {
             #expect(access(shell.path("report.json"), F_OK) != 0)
         }
 
+        @Test func addressesOfOneNodeAreNotReportedAsSeveralNodes() throws {
+            let node = try SingleNode()
+            defer { extendLifetime(node) }
+            let run = try CommandShell(node).run("vikbench --target $VIKDB_ENDPOINTS,$VIKDB_ENDPOINTS --ops 20")
+            #expect(run.output.contains("correctly from each of 2 addresses"), "\(run.output)\(run.errors)")
+        }
+
         /// Each attempt at a node that hangs takes 15 seconds.
         @Test func retryGoesToAnotherNodeThanTheOneThatFailed() throws {
             let node = try SingleNode()

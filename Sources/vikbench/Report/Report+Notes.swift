@@ -36,7 +36,9 @@ extension Report {
 
     private var verdict: String {
         if let problem { return "NOT VERIFIED: \(problem)" }
-        let nodes = plan.nodes == 1 ? "the node" : "each of \(plan.nodes) nodes"
+        // Several addresses may lead to one node, as aliases or through a proxy.
+        let sources = plan.target == nil ? "nodes" : "addresses"
+        let nodes = plan.nodes == 1 ? "the node" : "each of \(plan.nodes) \(sources)"
         let gets = runs.reduce(0) { $0 + ($1.gets?.served ?? 0) }
         return "verified: all \(grouped(verifiedKeys)) acknowledged keys read back correctly from \(nodes)"
             + (gets == 0 ? "" : ", and all \(grouped(gets)) gets were correct")

@@ -3,6 +3,8 @@ import VikTestSupport
 
 extension ProcessTests {
     @Suite struct SetupFinishTests {
+        private static let adviceForTwoLostNodes = "data of node2, node3: start those nodes with their own disks"
+
         @Test func finishNamesTheMissingNodeAndSucceedsOnceItRuns() throws {
             let setup = try LoopbackSetup()
             try setup.start("node1", "node2")
@@ -193,7 +195,7 @@ extension ProcessTests {
             #expect(try setup.finish().output.contains("ready: node1, node2, node3"))
         }
 
-        @Test func adviceForAPartialRestoreLeadsToTheRestoredData() throws {
+        @Test func partialRestoreIsReportedAndCanBeCompleted() throws {
             let setup = try LoopbackSetup()
             try setup.start("node1", "node2", "node3")
             try setup.finish()
@@ -204,9 +206,9 @@ extension ProcessTests {
             try setup.succeed("vikdb restore backup.vik -cluster \(addresses) -data-dir restored/%")
             try setup.succeed("rm -r node1/data node2 node3; mv restored/1 node1/data")
             try setup.start("node1", "node2", "node3")
-            try poll(for: "the advice to complete the restore") {
+            try poll(for: "the names of the empty nodes") {
                 let run = try setup.shell.run("vikdb setup finish prod -timeout 1s")
-                return run.errors.contains("node2, node3: stop those nodes, put in their directories") ? () : nil
+                return run.errors.contains(Self.adviceForTwoLostNodes) ? () : nil
             }
 
             for number in 2...3 {
@@ -241,12 +243,34 @@ extension ProcessTests {
             try setup.start("node2", "node3")
             try poll(for: "the advice for a lost majority") {
                 let run = try setup.shell.run("vikdb setup finish prod -timeout 1s")
-                return run.errors.contains("data of node2, node3: stop those nodes, mount their disks, and") ? () : nil
+                return run.errors.contains(Self.adviceForTwoLostNodes) ? () : nil
             }
             try poll(for: "the members that node1 knows") {
                 let status = try setup.shell.run(". prod/admin.env; vikdb status")
                 return status.output.contains("127.0.0.3:\(setup.replicationPort)") ? () : nil
             }
+        }
+
+        @Test func noRestoreIsAdvisedWhileANodeThatIsBeingReplacedMayHaveData() throws {
+            let setup = try LoopbackSetup()
+            func waitForAdvice(_ advice: String) throws {
+                try poll(for: advice) {
+                    let run = try setup.shell.run("vikdb setup finish prod -timeout 1s")
+                    try #require(!run.errors.contains("restore a backup"))
+                    return run.errors.contains(advice) ? () : nil
+                }
+            }
+            try setup.start("node1", "node2", "node3")
+            try setup.finish()
+            try setup.succeed("vikdb setup add prod 127.0.0.4 -replace node1")
+            for name in ["node2", "node3"] { setup.kill(name) }
+            try waitForAdvice(Self.adviceForTwoLostNodes)
+
+            try setup.succeed("rm -r node2 node3")
+            try setup.start("node2", "node3", "node4")
+            try waitForAdvice(Self.adviceForTwoLostNodes)
+            setup.kill("node1")
+            try waitForAdvice("without the data of node1, node2, node3")
         }
 
         @Test func finishKeepsWarningAboutAClusterThatHasShrunk() throws {

@@ -116,23 +116,9 @@ struct ClusterCompletion {
 
     private func obstaclesToElection(_ probes: NodeProbes) async -> [String] {
         let failures = inventory.wanted.compactMap { probes.failures[$0.name] }
+        if let advice = MissingMajority.advice(for: inventory, probes) { return failures + [advice] }
         // The links to a node that does not respond at all are down too, which would add nothing.
         guard failures.isEmpty else { return failures }
-        if inventory.isSecured, inventory.wanted.allSatisfy({ probes.waiting.contains($0.name) }) {
-            return ["no node has the cluster's data: mount their disks, or restore a backup onto them"]
-        }
-        let members = inventory.current.filter { $0.state == .member }.map(\.name)
-        let empty = members.filter(probes.waiting.contains)
-        if inventory.isSecured, !empty.isEmpty, 2 * empty.count >= members.count {
-            // Restored members have no names at first. Beside a survivor, a restore would create a second cluster.
-            let isRestored = probes.statuses.values.contains { ($0.members ?? []).contains(where: \.nodeId.isEmpty) }
-            let remedy = isRestored ? "put in their directories from the same restore" : "mount their disks"
-            return [
-                "there is no majority without the data of \(empty.joined(separator: ", ")): stop those nodes, "
-                    + "\(remedy), and start them. If that is impossible, do not restore a backup onto them, but see "
-                    + "\"A lost majority\" in docs/backup-and-recovery.md"
-            ]
-        }
         let problems = await LinkSurvey.take(access.client(for: probes.responding)).problems
         return problems.isEmpty ? ["the nodes have not elected a leader yet"] : problems
     }

@@ -149,9 +149,10 @@ struct ClusterCompletion {
                 + "copy the others' data: \(remove) && \(addCommand(node, probes))"
         }
         let others = members.map(\.address).filter { $0 != member.address }.joined(separator: ",")
-        return "\(node.name) has not reached any member: check that their replication ports are open to it, that "
-            + "\(directory.path(SetupFiles.clusterSecret)) is the secret that they use, and that its vikdb.conf names "
-            + "them. If it does not, replace its cluster or join line with join = \(others) and restart it"
+        return "\(node.name) has not joined yet. If that lasts, check that the replication ports are open in both "
+            + "directions, that \(directory.path(SetupFiles.clusterSecret)) is the members' secret, and that its "
+            + "vikdb.conf names them. If it does not, replace its cluster or join line with join = \(others) and "
+            + "restart it"
     }
 
     private func addCommand(_ node: Inventory.Node, _ probes: NodeProbes) -> String {

@@ -282,7 +282,14 @@ extension ProcessTests {
             for number in 1...3 { setup.kill("node\(number)") }
             try setup.succeed("vikdb recover node1/data -yes-i-lose-what-others-have")
             try setup.start("node1")
-            for _ in 1...2 { #expect(try setup.finish().errors.contains("tolerates no failure")) }
+            #expect(try setup.finish().errors.contains("tolerates no failure"))
+
+            for number in 2...3 {
+                try setup.succeed("rm -r node\(number)")
+                try setup.start("node\(number)")
+                try setup.administer("add node\(number) 127.0.0.\(number):\(setup.replicationPort) -learner")
+            }
+            #expect(try setup.finish().errors.contains("tolerates no failure"))
         }
 
         @Test func reinstallingAnOnlyMemberWarnsThatItIsOpen() throws {

@@ -69,10 +69,8 @@ struct ClusterCompletion {
         // A node of an earlier version never reports its links.
         let areLinksUp = links.isComplete || (links.problems.isEmpty && !links.notes.isEmpty)
         warnings = links.notes + links.warnings
-        if members.count < 3, inventory.nodes.count >= 3 {
-            warnings.append(
-                "with fewer than three members, the cluster tolerates no failure. Use vikdb setup add, or start a "
-                    + "former member without its data and run the vikdb add that it logs")
+        if members.count(where: { $0.role == "voter" }) < 3, inventory.nodes.count >= 3 {
+            warnings.append("with fewer than three voters, the cluster tolerates no failure: use vikdb setup add")
         }
         // While a link is down, the cluster may depend on every node that runs.
         let needed: Set<String> = areLinksUp ? [] : Set(probes.statuses.keys)

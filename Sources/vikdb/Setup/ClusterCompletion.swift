@@ -51,9 +51,8 @@ struct ClusterCompletion {
         let db = access.client(for: probes.withLeader)
         try checkPlannedNames(members)
         try await checkIsSameCluster(members, db)
-        let expected = inventory.wanted
         // As after `vikdb recover`. Dropping these would call a cluster ready that has lost its redundancy.
-        let excluded = expected.filter {
+        let excluded = inventory.wanted.filter {
             $0.state == .member && $0.entry(in: members) == nil && probes.waiting.contains($0.name)
         }
         guard excluded.isEmpty else {
@@ -61,8 +60,9 @@ struct ClusterCompletion {
                 "\($0.name) is waiting to join, but is no longer a member. Stop it, or run: \(addCommand($0, probes))"
             }
         }
+        let formerMembers = inventory.current.filter { $0.state != .planned }
         try update { $0.observe(members) }
-        for node in expected where inventory[node.name]?.state == .removed {
+        for node in formerMembers where inventory[node.name]?.state == .removed {
             try StandardOutput.write(line: "\(node.name) at \(node.replicationAddress) is no longer a member.")
         }
         let links = await LinkSurvey.take(db)

@@ -229,6 +229,19 @@ extension ProcessTests {
             #expect(try setup.administer("get key").hasPrefix("value"))
         }
 
+        @Test func recoverNamesARestoredMemberByItsAddress() throws {
+            let node = try SingleNode()
+            defer { extendLifetime(node) }
+            let addresses = (1...3).map { _ in "127.0.0.1:\(Ports.take())" }
+            let run = try CommandShell(node).run(
+                """
+                vikdb backup backup.vik -timeout 60s
+                vikdb restore backup.vik -cluster \(addresses.joined(separator: ",")) -data-dir restored/%
+                vikdb recover restored/1 -yes-i-lose-what-others-have
+                """)
+            #expect(run.output.contains("\(addresses[0]) is the only member"), "\(run.output)\(run.errors)")
+        }
+
         @Test func reinstalledNodesDoNotStartANewCluster() throws {
             let setup = try LoopbackSetup()
             try setup.start("node1", "node2", "node3")

@@ -56,7 +56,7 @@ struct RecoverCommand: Subcommand {
             }
             let best = survivors.max { $0.last < $1.last }!
             guard survivors.count == 1 else {
-                print("\n\(best.member.nodeName) is the most up to date: run vikdb recover with only its directory.")
+                print("\n\(best.member.label) is the most up to date: run vikdb recover with only its directory.")
                 return
             }
             try Self.rejectIfAlive(best)
@@ -65,7 +65,7 @@ struct RecoverCommand: Subcommand {
             do throws(StorageError) {
                 let index = try best.forceNewCluster(at: WallClock.now, above: succession.floor, using: &system)
                 print(
-                    "\(best.member.nodeName) is the only member of a new cluster, which continues after index "
+                    "\(best.member.label) is the only member of a new cluster, which continues after index "
                         + "\(index). Start it with its previous flags.")
             } catch {
                 throw CommandFailure("\(error)")
@@ -107,11 +107,11 @@ struct RecoverCommand: Subcommand {
 
     private static func describe(_ survivor: StoreRecovery) {
         let members = survivor.configuration.members.map { member in
-            "\(member.nodeName)\(member.address.isEmpty ? "" : " at \(member.address)")\(member.role == .voter ? "" : " (does not vote)")"
+            member.nameAndAddress + (member.role == .voter ? "" : " (does not vote)")
         }
         print(
             """
-            \(survivor.logDirectory): \(survivor.member.nodeName) of cluster \(survivor.configuration.clusterID)
+            \(survivor.logDirectory): \(survivor.member.label) of cluster \(survivor.configuration.clusterID)
               members:   \(members.joined(separator: ", "))
               log:       ends with entry \(survivor.last.index) of term \(survivor.last.term), \(survivor.committed) \
             known to be committed
@@ -128,7 +128,7 @@ struct RecoverCommand: Subcommand {
         let own = voters.count - others.count
         guard !answering.isEmpty, answering.count + own > voters.count / 2 else { return }
         throw CommandFailure(
-            "\(answering.map { "\($0.nodeName) at \($0.address)" }.joined(separator: ", ")) answer\(answering.count == 1 ? "s" : ""): "
+            "\(answering.map(\.nameAndAddress).joined(separator: ", ")) answer\(answering.count == 1 ? "s" : ""): "
                 + "with this member that is a majority of \(voters.count). Start this one as usual. If the others have "
                 + "also lost their data and are running with empty stores, stop them first")
     }
@@ -151,4 +151,10 @@ struct RecoverCommand: Subcommand {
         fflush(nil)
         guard readLine() == Self.phrase else { throw CommandFailure("nothing was changed", status: 2) }
     }
+}
+
+/// A restored member has no name until its cluster has had a leader.
+extension Member {
+    fileprivate var label: String { nodeName.isEmpty ? address : nodeName }
+    fileprivate var nameAndAddress: String { [nodeName, address].filter { !$0.isEmpty }.joined(separator: " at ") }
 }

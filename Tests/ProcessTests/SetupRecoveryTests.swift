@@ -1,0 +1,205 @@
+import Testing
+import VikTestSupport
+
+extension ProcessTests {
+    /// What operators are told after lost disks, restores and recoveries.
+    @Suite struct SetupRecoveryTests {
+        private static let adviceForTwoLostNodes = "data of node2, node3: start those nodes with their own disks"
+
+        @Test func finishRejectsAClusterThatALostDiskHasFounded() throws {
+            let setup = try LoopbackSetup(hosts: "127.0.0.1")
+            try setup.start("node1")
+            try setup.finish()
+            try setup.succeed("vikdb setup add prod 127.0.0.2")
+            try setup.start("node2")
+            try setup.finish()
+            setup.kill("node1")
+            setup.kill("node2")
+            try setup.succeed("mv node1/data lost")
+            try setup.start("node1")
+            let before = try setup.fingerprint(of: "prod")
+            let run = try setup.shell.run("vikdb setup finish prod -timeout 100s")
+            #expect(run.exit == .code(1))
+            #expect(run.errors.contains("founded without node2"), "\(run.errors)")
+            #expect(try setup.fingerprint(of: "prod") == before)
+        }
+
+        /// A restore makes node4 a founder, but the `cluster` in node1's settings still lists node2 instead.
+        @Test func emptyFounderRejoinsARestoredClusterWhoseLeaderItDoesNotList() throws {
+            let setup = try LoopbackSetup()
+            try setup.start("node1", "node2", "node3")
+            try setup.finish()
+            try setup.succeed("vikdb setup add prod 127.0.0.4 -replace node2")
+            try setup.start("node4")
+            try setup.finish()
+            try setup.administer("put key value")
+            try setup.administer("backup backup.vik")
+            for number in 1...4 { setup.kill("node\(number)") }
+
+            let addresses = [1, 3, 4].map { "127.0.0.\($0):\(setup.replicationPort)" }
+            let restore = try setup.succeed(
+                """
+                vikdb restore backup.vik -cluster \(addresses.joined(separator: ",")) -data-dir restored/%
+                rm -r node[134]/data/{wal,sstables}
+                mv restored/2/* node3/data; mv restored/3/* node4/data
+                """)
+            #expect(restore.output.contains("\(addresses[2]) gets restored/3/wal and restored/3/sstables\n"))
+            try setup.start("node3", "node4")
+            try poll(for: "node4 as the leader") {
+                let transfer = try setup.shell.run(". prod/admin.env; vikdb transfer node4")
+                return transfer.errors.contains("node4 is the leader already") ? () : nil
+            }
+            try setup.start("node1")
+            try setup.finish()
+            #expect(try setup.administer("get key -endpoints https://127.0.0.1:\(setup.apiPort)").hasPrefix("value"))
+        }
+
+        @Test func adviceForANodeWithoutItsRestoredDataMakesItAMember() throws {
+            let setup = try LoopbackSetup()
+            try setup.start("node1", "node2", "node3")
+            try setup.finish()
+            try setup.administer("backup backup.vik")
+            for number in 1...3 { setup.kill("node\(number)") }
+            let addresses = (1...3).map { "127.0.0.\($0):\(setup.replicationPort)" }.joined(separator: ",")
+            try setup.succeed("rm -r node?/data; vikdb restore backup.vik -cluster \(addresses) -data-dir node%/data")
+            try setup.succeed("rm -r node3")
+            try setup.start("node1", "node2", "node3")
+
+            let advice = try poll(for: "the advice") {
+                let run = try setup.shell.run("vikdb setup finish prod -timeout 1s")
+                return run.errors.firstMatch(of: /vikdb (remove .+) && vikdb (add node3 \S+ -endpoints \S+)/)
+            }
+            try poll(for: "the same cause from status") {
+                let status = try setup.shell.run(". prod/admin.env; vikdb status")
+                return status.errors.contains("If it is node3, restart it with its restored data") ? () : nil
+            }
+            try setup.administer(String(advice.1))
+            try poll(for: "an unfinished cluster") {
+                let run = try setup.shell.run("vikdb setup finish prod -timeout 1s")
+                return run.exit == .code(4) && run.errors.contains("Stop it, or run: vikdb add node3") ? () : nil
+            }
+            try setup.administer(String(advice.2))
+            #expect(try setup.finish().output.contains("ready: node1, node2, node3"))
+        }
+
+        @Test func partialRestoreIsReportedAndCanBeCompleted() throws {
+            let setup = try LoopbackSetup()
+            try setup.start("node1", "node2", "node3")
+            try setup.finish()
+            try setup.administer("put key value")
+            try setup.administer("backup backup.vik")
+            for number in 1...3 { setup.kill("node\(number)") }
+            let addresses = (1...3).map { "127.0.0.\($0):\(setup.replicationPort)" }.joined(separator: ",")
+            try setup.succeed("vikdb restore backup.vik -cluster \(addresses) -data-dir restored/%")
+            try setup.succeed("rm -r node1/data node2 node3; mv restored/1 node1/data")
+            try setup.start("node1", "node2", "node3")
+            try poll(for: "the names of the empty nodes") {
+                let run = try setup.shell.run("vikdb setup finish prod -timeout 1s")
+                return run.errors.contains(Self.adviceForTwoLostNodes) ? () : nil
+            }
+
+            for number in 2...3 {
+                setup.kill("node\(number)")
+                try setup.succeed("rm -r node\(number)/data; mv restored/\(number) node\(number)/data")
+            }
+            try setup.start("node2", "node3")
+            try setup.finish()
+            #expect(try setup.administer("get key").hasPrefix("value"))
+        }
+
+        @Test func recoverNamesARestoredMemberByItsAddress() throws {
+            let node = try SingleNode()
+            defer { extendLifetime(node) }
+            let addresses = (1...3).map { _ in "127.0.0.1:\(Ports.take())" }
+            let run = try CommandShell(node).run(
+                """
+                vikdb backup backup.vik -timeout 60s
+                vikdb restore backup.vik -cluster \(addresses.joined(separator: ",")) -data-dir restored/%
+                vikdb recover restored/1 -yes-i-lose-what-others-have
+                """)
+            #expect(run.output.contains("\(addresses[0]) is the only member"), "\(run.output)\(run.errors)")
+        }
+
+        @Test func reinstalledNodesDoNotStartANewCluster() throws {
+            let setup = try LoopbackSetup()
+            try setup.start("node1", "node2", "node3")
+            try setup.finish()
+            for number in 1...3 { setup.kill("node\(number)") }
+            try setup.succeed("rm -r node1 node2 node3")
+            try setup.start("node1", "node2", "node3")
+            #expect(try setup.succeed("cat node?/vikdb.conf | grep -c '^join = '").output == "3\n")
+            try poll(for: "the advice to restore") {
+                let run = try setup.shell.run("vikdb setup finish prod -timeout 1s")
+                return run.errors.contains("no node has the cluster's data") ? () : nil
+            }
+        }
+
+        @Test func reinstalledMajorityIsReportedAsMissingData() throws {
+            let setup = try LoopbackSetup()
+            try setup.start("node1", "node2", "node3")
+            try setup.finish()
+            for name in ["node2", "node3"] { setup.kill(name) }
+            try setup.succeed("rm -r node2 node3")
+            try setup.start("node2", "node3")
+            try poll(for: "the advice for a lost majority") {
+                let run = try setup.shell.run("vikdb setup finish prod -timeout 1s")
+                return run.errors.contains(Self.adviceForTwoLostNodes) ? () : nil
+            }
+            try poll(for: "the members that node1 knows") {
+                let status = try setup.shell.run(". prod/admin.env; vikdb status")
+                return status.output.contains("127.0.0.3:\(setup.replicationPort)") ? () : nil
+            }
+        }
+
+        @Test func noRestoreIsAdvisedWhileANodeThatIsBeingReplacedMayHaveData() throws {
+            let setup = try LoopbackSetup()
+            func waitForAdvice(_ advice: String) throws {
+                try poll(for: advice) {
+                    let run = try setup.shell.run("vikdb setup finish prod -timeout 1s")
+                    try #require(!run.errors.contains("restore a backup"))
+                    return run.errors.contains(advice) ? () : nil
+                }
+            }
+            try setup.start("node1", "node2", "node3")
+            try setup.finish()
+            try setup.succeed("vikdb setup add prod 127.0.0.4 -replace node1")
+            for name in ["node2", "node3"] { setup.kill(name) }
+            try waitForAdvice(Self.adviceForTwoLostNodes)
+
+            try setup.succeed("rm -r node2 node3")
+            try setup.start("node2", "node3", "node4")
+            try waitForAdvice(Self.adviceForTwoLostNodes)
+            setup.kill("node1")
+            try waitForAdvice("without the data of node1, node2, node3")
+        }
+
+        @Test func finishKeepsWarningAboutAClusterThatHasShrunk() throws {
+            let setup = try LoopbackSetup()
+            try setup.start("node1", "node2", "node3")
+            #expect(try !setup.finish().errors.contains("tolerates no failure"))
+            // A linearizable read makes sure that node1 has the access tokens.
+            try setup.administer("scan -endpoints https://127.0.0.1:\(setup.apiPort)")
+            for number in 1...3 { setup.kill("node\(number)") }
+            try setup.succeed("vikdb recover node1/data -yes-i-lose-what-others-have")
+            try setup.start("node1")
+            #expect(try setup.finish().errors.contains("tolerates no failure"))
+
+            for number in 2...3 {
+                try setup.succeed("rm -r node\(number)")
+                try setup.start("node\(number)")
+                try setup.administer("add node\(number) 127.0.0.\(number):\(setup.replicationPort) -learner")
+            }
+            #expect(try setup.finish().errors.contains("tolerates no failure"))
+        }
+
+        @Test func reinstallingAnOnlyMemberWarnsThatItIsOpen() throws {
+            let setup = try LoopbackSetup(hosts: "127.0.0.1")
+            try setup.start("node1")
+            try setup.finish()
+            setup.kill("node1")
+            try setup.succeed("rm -r node1 && vikdb setup renew prod")
+            let install = try setup.succeed("vikdb setup install prod/node1.bundle -into node1")
+            #expect(install.output.contains("open to any client"), "\(install.output)")
+        }
+    }
+}

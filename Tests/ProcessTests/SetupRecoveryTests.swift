@@ -97,6 +97,11 @@ extension ProcessTests {
                 let run = try setup.shell.run("vikdb setup finish prod -timeout 1s")
                 return run.errors.contains(Self.adviceForTwoLostNodes) ? () : nil
             }
+            try poll(for: "a status that does not take the restore for the newest data") {
+                let status = try setup.shell.run(". prod/admin.env; vikdb status")
+                try #require(!status.errors.contains("restored data"))
+                return status.errors.contains("A lost majority") ? () : nil
+            }
 
             for number in 2...3 {
                 setup.kill("node\(number)")

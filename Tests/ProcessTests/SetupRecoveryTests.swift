@@ -156,7 +156,7 @@ extension ProcessTests {
             }
         }
 
-        @Test func noRestoreIsAdvisedWhileANodeThatIsBeingReplacedMayHaveData() throws {
+        @Test func noRestoreIsAdvisedWhileAnyNodeMayHaveData() throws {
             let setup = try LoopbackSetup()
             func waitForAdvice(_ advice: String) throws {
                 try poll(for: advice) {
@@ -176,6 +176,11 @@ extension ProcessTests {
             try waitForAdvice(Self.adviceForTwoLostNodes)
             setup.kill("node1")
             try waitForAdvice("without the data of node1, node2, node3")
+
+            setup.kill("node4")
+            try setup.succeed("rm -r node1")
+            try setup.start("node1")
+            try waitForAdvice("without the data of node1, node2, node3, node4")
         }
 
         @Test func finishKeepsWarningAboutAClusterThatHasShrunk() throws {

@@ -3,7 +3,7 @@ import VikWire
 /// Explains a cluster that has no leader because too many voters are empty or do not respond.
 ///
 /// Nobody can see what is on their disks, so it may be newer than any backup. The advice therefore always begins with
-/// those disks, and includes a restore only if every member is known to be empty.
+/// those disks, and includes a restore only if every node is known to be empty.
 enum MissingMajority {
     /// Nil if the probes show no such cluster.
     static func advice(for inventory: Inventory, _ probes: NodeProbes) -> String? {
@@ -11,8 +11,9 @@ enum MissingMajority {
         let survivors = probes.statuses.filter { !probes.waiting.contains($0.key) }
         let newest = survivors.values.max { $0.commitIndex ?? 0 < $1.commitIndex ?? 0 }
         guard let voters = newest?.members?.filter({ $0.role == "voter" }) else {
-            let members = inventory.current.filter { $0.state == .member }.map(\.name)
-            guard members.allSatisfy(probes.waiting.contains) else { return advice(without: members) }
+            // A planned node may have joined since the inventory was last updated.
+            let owners = inventory.current.filter { $0.state == .member || !probes.waiting.contains($0.name) }
+            guard probes.failures.isEmpty else { return advice(without: owners.map(\.name)) }
             return "no node has the cluster's data: mount their disks. Only if all of those are lost, restore a backup"
         }
         let missing = voters.compactMap { name(of: $0, in: inventory) }.filter { survivors[$0] == nil }
@@ -21,8 +22,8 @@ enum MissingMajority {
 
     private static func advice(without names: [String]) -> String {
         "there is no majority without the data of \(names.sorted().joined(separator: ", ")): start those nodes with "
-            + "their own disks. If that is impossible, or a restore is unfinished, follow \"A lost majority\" in "
-            + "docs/backup-and-recovery.md"
+            + "their own disks. If that is impossible, or you have begun a restore or a recovery, follow "
+            + "\"A lost majority\" in docs/backup-and-recovery.md"
     }
 
     /// Nil for a member that was added by hand, and so was not probed. A restored member has only an address at first.

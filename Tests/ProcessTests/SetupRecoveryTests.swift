@@ -202,6 +202,30 @@ extension ProcessTests {
             #expect(try setup.finish().errors.contains("tolerates no failure"))
         }
 
+        @Test func finishFailsWhileTheOldClusterRunsBesideARecoveredOne() throws {
+            let setup = try LoopbackSetup()
+            func waitForReads(at numbers: ClosedRange<Int>) throws {
+                for number in numbers {
+                    try setup.administer("scan -endpoints https://127.0.0.\(number):\(setup.apiPort)")
+                }
+            }
+            try setup.start("node1", "node2", "node3")
+            try setup.finish()
+            try waitForReads(at: 1...3)
+            for number in 1...3 { setup.kill("node\(number)") }
+            try setup.succeed("vikdb recover node1/data -yes-i-lose-what-others-have")
+            try setup.start("node1", "node2", "node3")
+            try waitForReads(at: 1...3)
+
+            let before = try setup.fingerprint(of: "prod")
+            try poll(for: "both clusters") {
+                let run = try setup.shell.run("vikdb setup finish prod -timeout 1s")
+                try #require(run.exit == .code(4), "\(run.output)")
+                return run.errors.contains("(node1) and (node2, node3) are different clusters") ? () : nil
+            }
+            #expect(try setup.fingerprint(of: "prod") == before)
+        }
+
         @Test func reinstallingAnOnlyMemberWarnsThatItIsOpen() throws {
             let setup = try LoopbackSetup(hosts: "127.0.0.1")
             try setup.start("node1")

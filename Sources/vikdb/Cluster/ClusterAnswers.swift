@@ -35,6 +35,8 @@ struct ClusterAnswer: Decodable {
     }
 
     let replication: Bool
+    /// Nil before the first election, and before version 0.7.
+    let cluster: String?
     let isLeader: Bool?
     let term: UInt64?
     let nodeId: String?

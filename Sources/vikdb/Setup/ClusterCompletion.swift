@@ -51,6 +51,8 @@ struct ClusterCompletion {
         let db = access.client(for: probes.withLeader)
         try checkPlannedNames(members)
         try await checkIsSameCluster(members, db)
+        // The other cluster's nodes would be recorded as removed, and never be probed again.
+        if let mismatch = probes.clusterMismatch { return [mismatch] }
         // As after `vikdb recover`. Dropping these would call a cluster ready that has lost its redundancy.
         let excluded = inventory.wanted.filter {
             $0.state == .member && $0.entry(in: members) == nil && probes.waiting.contains($0.name)
@@ -113,6 +115,7 @@ struct ClusterCompletion {
     }
 
     private func obstaclesToElection(_ probes: NodeProbes) async -> [String] {
+        if let mismatch = probes.clusterMismatch { return [mismatch] }
         let failures = inventory.wanted.compactMap { probes.failures[$0.name] }
         if let advice = MissingMajority.advice(for: inventory, probes) { return failures + [advice] }
         // The links to a node that does not respond at all are down too, which would add nothing.

@@ -75,6 +75,16 @@ struct NodeProbes {
     /// The nodes that have never joined a cluster.
     var waiting: Set<String> { Set(statuses.filter { $0.value.members?.isEmpty == true }.keys) }
 
+    /// A sentence that groups the nodes by cluster; nil unless there are several clusters.
+    var clusterMismatch: String? {
+        let names = nodes.map(\.name).filter { statuses[$0]?.cluster != nil && !waiting.contains($0) }
+        let clusters = Dictionary(grouping: names) { statuses[$0]?.cluster }
+        guard clusters.count > 1 else { return nil }
+        let groups = clusters.values.map { "(\($0.joined(separator: ", ")))" }.sorted().joined(separator: " and ")
+        return "\(groups) are different clusters, each with its own data, as after a recovery or a restore. Choose "
+            + "one, stop the other nodes, and move their data away"
+    }
+
     private static func explanation(of error: any Error, at node: Inventory.Node) -> String {
         guard let error = error as? VikError else { return "\(node.name): \(error)" }
         if error.isDenial { return "\(node.name) accepts neither admin.token nor root.token: \(error.message)" }

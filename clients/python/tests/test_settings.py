@@ -86,7 +86,7 @@ def test_endpoints_come_from_the_environment_unless_they_are_given(monkeypatch):
         ({"token": "app.hunter2\nX: y"}, "one line"),
         ({"token": "app.hunter2", "token_file": "file"}, "only one"),
         ({"token_file": "/nonexistent"}, "cannot read"),
-        ({"token_file": "app.hunter2"}, "token=, or"),
+        ({"token_file": "app.a/hunter2"}, "token=, or"),
         ({"token_file": "/dev/zero"}, "too large"),
         ({"ca_file": CERTIFICATES / "client.key"}, "certificates in PEM"),
         ({"ssl_context": ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT), "ca_file": AUTHORITY}, "either"),

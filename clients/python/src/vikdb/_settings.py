@@ -68,10 +68,10 @@ class Token:
             raise ValueError("set only one of token (VIKDB_TOKEN) and token_file (VIKDB_TOKEN_FILE)")
         # The program may change its directory before the file is read again.
         self._file = None if file is None else os.path.abspath(file)
-        # Without a slash, it may be the token itself, which the usual message would write to a log.
-        if file is not None and "/" not in os.fsdecode(file) and not os.path.exists(file):
+        # It may be the token itself, which a message with the path would write to a log.
+        if file is not None and not os.path.isabs(file) and not os.path.exists(file):
             raise ValueError(
-                f"cannot read the token file: it is not in {os.getcwd()}. "
+                f"cannot read the token file: it was not found under {os.getcwd()}. "
                 "If you gave the token itself, pass it as token=, or set VIKDB_TOKEN"
             )
         self.text = None if text is None else self._check(text, "the token")

@@ -127,6 +127,7 @@ import VikWire
         var options = GatewayOptions()
         // Room for exactly two pages.
         options.maxUnsentBytes = 9 << 20
+        options.writeTimeout = .hours(1)
         try await GatewayHarness.run(options) { gateway in
             let value = [UInt8](repeating: 7, count: 1 << 20)
             var contents = ["a", "b", "c"].reduce(into: [:]) { $0[Array($1.utf8)] = value }
@@ -153,6 +154,7 @@ import VikWire
     @Test func unreadResponsesDoNotBlockOtherAddresses() async throws {
         var options = GatewayOptions()
         options.maxUnsentBytes = 9 << 20
+        options.writeTimeout = .hours(1)
         try await GatewayHarness.run(options) { gateway in
             let value = [UInt8](repeating: 7, count: 1 << 20)
             gateway.service.fill(["a", "b", "c"].reduce(into: [:]) { $0[Array($1.utf8)] = value })

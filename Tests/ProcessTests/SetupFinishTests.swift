@@ -68,7 +68,7 @@ extension ProcessTests {
             #expect(try setup.administer("members") == "node1\nnode2\n")
 
             try setup.administer("remove node2")
-            let notice = "node2 at 127.0.0.2:\(setup.replicationPort) is no longer a member.\n"
+            let notice = "node2 at 127.0.0.2:\(setup.replicationPort) is no longer a member. Keep it off"
             #expect(try setup.finish().output.contains(notice))
             #expect(try setup.administer("members") == "node1\n")
 

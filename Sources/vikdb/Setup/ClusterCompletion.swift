@@ -65,7 +65,9 @@ struct ClusterCompletion {
         let formerMembers = inventory.current.filter { $0.state != .planned }
         try update { $0.observe(members) }
         for node in formerMembers where inventory[node.name]?.state == .removed {
-            try StandardOutput.write(line: "\(node.name) at \(node.replicationAddress) is no longer a member.")
+            // It is not probed again, because its address may pass to somebody who must not see the token.
+            try StandardOutput.write(
+                line: "\(node.name) at \(node.replicationAddress) is no longer a member. Keep it off, or wipe it.")
         }
         let links = await LinkSurvey.take(db)
         // A node of an earlier version never reports its links.

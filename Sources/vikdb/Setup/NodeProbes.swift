@@ -82,7 +82,7 @@ struct NodeProbes {
         guard clusters.count > 1 else { return nil }
         let groups = clusters.values.map { "(\($0.joined(separator: ", ")))" }.sorted().joined(separator: " and ")
         return "\(groups) are different clusters, each with its own data, as after a recovery or a restore. Choose "
-            + "one, stop the other nodes, and move their data away"
+            + "one, stop the other nodes, move their data away, and start them empty"
     }
 
     private static func explanation(of error: any Error, at node: Inventory.Node) -> String {

@@ -53,6 +53,10 @@ struct ClusterCompletion {
         try await checkIsSameCluster(members, db)
         // The other cluster's nodes would be recorded as removed, and never be probed again.
         if let mismatch = probes.clusterMismatch { return [mismatch] }
+        // Nodes before version 0.7 do not name their cluster.
+        guard probes.leaders.count < 2 else {
+            return ["\(probes.leaders.joined(separator: " and ")) each lead; if that lasts, their clusters differ"]
+        }
         // As after `vikdb recover`. Dropping these would call a cluster ready that has lost its redundancy.
         let excluded = inventory.wanted.filter {
             $0.state == .member && $0.entry(in: members) == nil && probes.waiting.contains($0.name)

@@ -71,6 +71,7 @@ struct NodeProbes {
 
     var responding: [Inventory.Node] { nodes.filter { statuses[$0.name] != nil } }
     var withLeader: [Inventory.Node] { nodes.filter { statuses[$0.name]?.leaderId != nil } }
+    var leaders: [String] { nodes.map(\.name).filter { statuses[$0]?.isLeader == true } }
 
     /// The nodes that have never joined a cluster.
     var waiting: Set<String> { Set(statuses.filter { $0.value.members?.isEmpty == true }.keys) }

@@ -28,6 +28,8 @@ def test_greenlets_share_blocks_without_seeing_an_event_loop(cluster, key, progr
     source = f"""
         {PATCHES[patch]}
         import asyncio, os, sys, gevent, vikdb
+        # Otherwise a pause of the machine during a revocation would print a warning.
+        vikdb._keeper.REVOCATION_TIME = 60
         key = sys.argv[1]
         db = vikdb.Client([url.replace("127.0.0.1", "localhost") for url in sys.argv[2:]], timeout=60)
         def add_one():

@@ -210,14 +210,6 @@ extension ProcessTests {
             #expect(lines.count == 1, "\(lines)")
         }
 
-        /// The user and system CPU time that a process has used.
-        private func processorSeconds(of id: pid_t) -> Double {
-            let fields = TextFile.read("/proc/\(id)/stat").split(separator: ")").last?.split(separator: " ") ?? []
-            // Fields 14 and 15; splitting after the name dropped the first two.
-            let ticks = fields.count > 12 ? (Double(fields[11]) ?? 0) + (Double(fields[12]) ?? 0) : 0
-            return ticks / Double(sysconf(Int32(_SC_CLK_TCK)))
-        }
-
         /// A stopping node responds to requests that are waiting for a majority before it closes its connections.
         @Test(.tags(.realTime)) func shutdownRespondsToRequestsWaitingForAMajority() throws {
             // With these timeouts, only the shutdown ends the requests: they do not expire, and the isolated leader

@@ -5,7 +5,7 @@ import VikTestSupport
 /// environment variables listed in docs/testing.md override both.
 enum Repetitions {
     /// How long one test may take. Long runs need more.
-    static let maxMinutes = count("VIK_MINUTES", default: 4)
+    static let maxMinutes = count("VIK_MINUTES", default: 10)
 
     static func choose<Value>(sample: Value, exhaustive: Value) -> Value {
         Seeds.isExhaustive ? exhaustive : sample

@@ -100,13 +100,19 @@ extension ProcessTests {
             #expect(try setup.administer("get key -endpoints https://127.0.0.2:\(setup.apiPort)").hasPrefix("value"))
         }
 
-        @Test func replacingAnOnlyMemberReportsItsRemoval() throws {
+        @Test func interruptedReplacementStillReportsTheRemovedMember() throws {
             let setup = try LoopbackSetup(hosts: "127.0.0.1")
             try setup.start("node1")
             try setup.finish()
             try setup.succeed("vikdb setup add prod 127.0.0.2 -replace node1")
+            try setup.succeed("cp prod/inventory.json planned")
             try setup.start("node2")
-            #expect(try setup.finish().output.contains(/Removed node1|node1 at \S+ is no longer a member/))
+            try setup.finish()
+            setup.kill("node1")
+
+            // As if finish had never learned that the removal succeeded.
+            try setup.succeed("cp planned prod/inventory.json")
+            #expect(try setup.finish().output.contains(/node1 at \S+ is no longer a member/))
         }
 
         @Test func runningNodeIsNotRemovedWhileALinkIsDown() throws {

@@ -1,4 +1,5 @@
 // swift-tools-version: 6.2
+import Foundation
 import PackageDescription
 
 /// Set by `make`. Packages that depend on this one choose their own versions of the dependencies.
@@ -18,12 +19,10 @@ let warnings: [SwiftSetting] = warningsAreErrors ? [.treatAllWarnings(as: .error
 let strict = language + imports + warnings
 
 /// In a release build, the tests' own code gets no optimisation and no debug information, which saves minutes. What
-/// they test is optimised. SwiftPM appends `-g`, so only a flag for the frontend turns debug information off. A
+/// they test is optimised. SwiftPM appends its own setting, so only a flag for the frontend turns debug information off. A
 /// separate job for the module would expand the macros a second time.
 let quickFlags = ["-Onone", "-Xfrontend", "-gnone", "-index-ignore-system-modules", "-no-emit-module-separately-wmo"]
 let tests: [SwiftSetting] = strict + [.unsafeFlags(quickFlags, .when(configuration: .release))]
-/// The tests' libraries are optimised, and keep enough debug information for a backtrace.
-let testLibraries = strict + [.unsafeFlags(["-Xfrontend", "-gline-tables-only"], .when(configuration: .release))]
 
 func github(_ repository: String, tested version: Version) -> Package.Dependency {
     let url = "https://github.com/\(repository).git"
@@ -43,19 +42,36 @@ let atomics: Target.Dependency = .product(name: "Atomics", package: "swift-atomi
 let arguments: Target.Dependency = .product(name: "ArgumentParser", package: "swift-argument-parser")
 let histogram: Target.Dependency = .product(name: "Histogram", package: "hdrhistogram-swift")
 
+/// A folder of `Sources` as this checkout spells it. A case-insensitive disk, as on a Mac, merges `VikDB` and `vikdb`
+/// under one of their names, so the folders inside those two must have different names.
+func sources(_ name: String) -> String {
+    let folders = (try? FileManager.default.contentsOfDirectory(atPath: Context.packageDirectory + "/Sources")) ?? []
+    if folders.contains(name) { return "Sources/" + name }
+    return "Sources/" + (folders.first { $0.lowercased() == name.lowercased() } ?? name)
+}
+
 /// A module of the node. It may import the layers that it is on, the other dependencies, VikWire and NIOCore.
 func layer(_ folder: String, on lower: [String], with others: [Target.Dependency]) -> Target {
     let dependencies = lower.map { Target.Dependency.target(name: "Vik" + $0) } + others + ["VikWire", nioCore]
     return .target(
-        name: "Vik" + folder, dependencies: dependencies, path: "Sources/VikDB/" + folder, swiftSettings: strict)
+        name: "Vik" + folder, dependencies: dependencies, path: sources("VikDB") + "/" + folder, swiftSettings: strict)
+}
+
+/// The helpers that several test targets need for one layer.
+func testSupport(_ folder: String, _ dependencies: [Target.Dependency]) -> Target {
+    .target(
+        name: "Vik\(folder)TestSupport", dependencies: dependencies + ["VikTestSupport", nioCore],
+        path: "Tests/VikTestSupport/" + folder, swiftSettings: strict)
+}
+
+func testTarget(_ name: String, _ dependencies: [Target.Dependency], exclude: [String] = []) -> Target {
+    .testTarget(
+        name: name, dependencies: dependencies + ["VikTestSupport", nioCore], exclude: exclude, swiftSettings: tests)
 }
 
 let layers: [Target.Dependency] = [
     "VikPlatform", "VikStorage", "VikService", "VikNode", "VikRecovery", "VikNetwork", "VikTransport", "VikGateway",
 ]
-/// What `import VikDB` brings. SwiftPM recompiles a target only if a direct dependency changes, but the layout of its
-/// types in memory also depends on the indirect ones.
-let node: [Target.Dependency] = layers + ["VikDB", "VikWire"]
 
 let package = Package(
     name: "VikDB",
@@ -94,61 +110,95 @@ let package = Package(
             "Gateway", on: ["Platform", "Service", "Network"], with: ["CVikDocuments", nioPosix, nioHTTP1, logging]),
         .target(
             name: "VikDB", dependencies: layers + ["VikWire", nioCore, nioPosix, logging],
-            path: "Sources/VikDB/Server", swiftSettings: strict),
+            path: sources("VikDB") + "/Server", swiftSettings: strict),
 
         .target(
             name: "VikClient", dependencies: [nioCore, nioPosix, nioSSL, nioHTTP1, logging],
             // In other packages it meets newer dependencies, which may deprecate or move what it uses.
             swiftSettings: language + (isPinned ? warnings : [])),
         .target(
-            name: "VikCommandLine", dependencies: node + ["VikClient", nioCore, nioPosix, arguments],
+            name: "VikCommandLine", dependencies: ["VikClient", "VikNetwork", nioCore, nioPosix, nioSSL, arguments],
             swiftSettings: strict),
+        .target(
+            name: "VikClientCommands",
+            dependencies: ["CVikLinux", "VikCommandLine", "VikTransport", nioCore, nioPosix, logging, arguments],
+            path: sources("vikdb") + "/ClientCommands", swiftSettings: strict),
+        .target(
+            name: "VikNodeCommands",
+            dependencies: ["VikClientCommands", "VikDB", nioCore, nioPosix, logging, arguments],
+            path: sources("vikdb") + "/NodeCommands", swiftSettings: strict),
         .executableTarget(
-            name: "VikDBMain",
-            dependencies: node + ["CVikLinux", "VikClient", "VikCommandLine", nioCore, nioPosix, logging, arguments],
-            path: "Sources/vikdb", swiftSettings: strict),
+            name: "VikDBMain", dependencies: ["VikNodeCommands"], path: sources("vikdb") + "/Program",
+            swiftSettings: strict),
         .executableTarget(
             name: "VikBench",
-            dependencies: node + [
-                "VikClient", "VikCommandLine", nioCore, nioPosix, nioSSL, nioHTTP1, logging, arguments, histogram,
+            dependencies: [
+                "VikCommandLine", "VikDB", nioCore, nioPosix, nioSSL, nioHTTP1, logging, arguments, histogram,
             ],
             path: "Sources/vikbench", swiftSettings: strict),
+
         .target(
-            name: "VikTestSupport", dependencies: node + [nioCore],
-            path: "Tests/VikTestSupport", swiftSettings: testLibraries),
+            name: "VikTestSupport", dependencies: ["CVikOpenSSL", "VikPlatform", nioCore, logging],
+            path: "Tests/VikTestSupport/General", swiftSettings: strict),
+        testSupport("Storage", ["VikStorage", "VikNetwork"]),
+        testSupport("Service", ["VikService"]),
+        testSupport("Network", ["VikNetwork", nioPosix, nioSSL]),
+        testSupport("Transport", ["VikTransport", nioPosix, logging]),
         .target(
-            name: "VikSimulator", dependencies: node + ["VikTestSupport", nioCore, nioEmbedded, logging],
-            path: "Tests/VikSimulator", swiftSettings: testLibraries),
+            name: "VikSimulator",
+            dependencies: layers + ["VikStorageTestSupport", "VikServiceTestSupport", nioCore, nioEmbedded, logging],
+            path: "Tests/VikSimulator", swiftSettings: strict),
         .executableTarget(
-            name: "VikSoak", dependencies: node + ["VikSimulator", "VikTestSupport", arguments],
-            path: "Tests/VikSoak",
-            swiftSettings: strict),
+            name: "VikSoak", dependencies: ["VikSimulator", arguments], path: "Tests/VikSoak", swiftSettings: strict),
         .executableTarget(name: "VikLint", path: "Tests/VikLint", swiftSettings: strict),
-        .testTarget(
-            name: "VikWireTests", dependencies: node + ["CVikZlib", "VikTestSupport", nioCore],
-            swiftSettings: tests),
-        .testTarget(
-            name: "RaftTests", dependencies: node + ["VikTestSupport", nioCore], exclude: ["Scripts"],
-            swiftSettings: tests),
-        .testTarget(
-            name: "StoreTests", dependencies: node + ["VikTestSupport", nioCore], swiftSettings: tests),
-        .testTarget(
-            name: "VikDBTests",
-            dependencies: node + [
-                "VikLint", "VikTestSupport", nioCore, nioPosix, nioEmbedded, nioSSL, nioHTTP1, logging,
-            ],
-            swiftSettings: tests),
-        .testTarget(
-            name: "VikClientTests",
-            dependencies: ["VikClient", "VikTestSupport", nioCore, nioPosix, nioSSL, nioHTTP1, logging],
-            swiftSettings: tests),
-        .testTarget(name: "VikBenchTests", dependencies: ["VikBench", nioCore], swiftSettings: tests),
-        .testTarget(
-            name: "SimulationTests",
-            dependencies: node + ["VikSimulator", "VikTestSupport", nioCore, logging], swiftSettings: tests
-        ),
-        .testTarget(
-            name: "ProcessTests", dependencies: ["VikClient", "VikTestSupport", "VikWire", nioCore, nioPosix],
-            exclude: ["Support/failing-calls.c", "Support/moved-clock.c", "Support/slow-disk.c"], swiftSettings: tests),
+
+        testTarget("VikWireTests", ["VikWire", "CVikZlib"]),
+        testTarget("VikPlatformTests", ["VikPlatform"]),
+        testTarget("VikStorageTests", ["VikStorageTestSupport"]),
+        testTarget("RaftTests", ["VikNode"], exclude: ["Scripts"]),
+        testTarget("VikNodeTests", ["VikNode", "VikRecovery", "VikNetwork", "VikServiceTestSupport", logging]),
+        testTarget("VikRecoveryTests", ["VikRecovery", "VikStorageTestSupport"]),
+        testTarget("VikNetworkTests", ["VikNetworkTestSupport", nioPosix, nioSSL, logging]),
+        testTarget("VikTransportTests", ["VikTransportTestSupport", "VikNetworkTestSupport", nioPosix, logging]),
+        // Many of these send their requests to a whole node.
+        testTarget(
+            "VikGatewayTests",
+            [
+                "VikDB", "VikStorageTestSupport", "VikServiceTestSupport", "VikNetworkTestSupport",
+                "VikTransportTestSupport", nioPosix, nioEmbedded, nioHTTP1, logging,
+            ]),
+        testTarget(
+            "VikDBTests",
+            ["VikDB", "VikServiceTestSupport", "VikNetworkTestSupport", "VikTransportTestSupport", nioPosix, logging]),
+        testTarget("VikClientTests", ["VikClient", nioPosix, nioSSL, nioHTTP1, logging]),
+        testTarget("VikCommandLineTests", ["VikCommandLine", "VikNetworkTestSupport"]),
+        testTarget("VikClientCommandsTests", ["VikClientCommands"]),
+        testTarget("VikNodeCommandsTests", ["VikNodeCommands"]),
+        testTarget("VikBenchTests", ["VikBench"]),
+        testTarget("VikLintTests", ["VikLint"]),
+        testTarget("SimulationTests", ["VikSimulator", logging]),
+        testTarget(
+            "ProcessTests", ["VikClient", nioPosix],
+            exclude: ["Support/failing-calls.c", "Support/moved-clock.c", "Support/slow-disk.c"]),
     ]
 )
+
+// SwiftPM recompiles a target only if a direct dependency changes, but the layout of its types in memory also depends
+// on the indirect ones. So those become direct. Each target is listed after its dependencies.
+var namesBelow: [String: Set<String>] = [:]
+for target in package.targets {
+    let direct: [String] = target.dependencies.compactMap {
+        switch $0 {
+        case .byNameItem(let name, _), .targetItem(let name, _): name
+        default: nil
+        }
+    }
+    let indirect = Set(direct.flatMap { namesBelow[$0] ?? [] }).subtracting(direct)
+    target.dependencies += indirect.sorted().map { .target(name: $0) }
+    namesBelow[target.name] = indirect.union(direct)
+}
+
+// SwiftPM links all test targets into one program. `make suite` names those that it runs, and so builds no others.
+if let chosen = Context.environment["VIKDB_TEST_TARGETS"]?.split(separator: " ").map(String.init) {
+    package.targets.removeAll { $0.isTest && !chosen.contains($0.name) }
+}

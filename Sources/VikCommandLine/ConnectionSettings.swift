@@ -1,7 +1,7 @@
 import Glibc
 import NIOPosix
 import VikClient
-import VikDB
+import VikNetwork
 
 /// Which nodes a program talks to, and with which credentials. No file is read before ``configuration()``.
 package struct ConnectionSettings: Sendable {

@@ -1,5 +1,5 @@
 import ArgumentParser
-import VikDB
+import VikPlatform
 import VikWire
 
 /// Times and sizes, with or without a unit.

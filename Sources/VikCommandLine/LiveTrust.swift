@@ -2,7 +2,6 @@ import Dispatch
 import Glibc
 import NIOCore
 import Synchronization
-import VikDB
 
 /// A command's TLS credentials, which follow their files, because a command such as `vikdb register` outlasts them.
 ///

@@ -35,3 +35,15 @@ public struct ClusterDuration: Comparable, Hashable, Sendable, CustomStringConve
         Self(milliseconds: duration.milliseconds / divisor)
     }
 }
+
+extension ClusterDuration {
+    /// The seconds without a unit, as short as possible: `1.5`, `30`.
+    package var secondsText: String {
+        var text = "\(seconds)"
+        let fraction = milliseconds % 1_000
+        guard fraction > 0 else { return text }
+        text += "." + String(fraction, width: 3)
+        while text.last == "0" { text.removeLast() }
+        return text
+    }
+}

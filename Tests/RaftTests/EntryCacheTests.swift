@@ -1,6 +1,6 @@
 import NIOCore
 import Testing
-import VikDB
+import VikNode
 import VikWire
 
 /// The cache of entries is limited by the memory that they keep alive.

@@ -1,6 +1,7 @@
 import NIOCore
 import Testing
-import VikDB
+import VikNode
+import VikPlatform
 import VikTestSupport
 import VikWire
 

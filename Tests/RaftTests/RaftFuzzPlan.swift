@@ -1,4 +1,3 @@
-import VikDB
 import VikTestSupport
 import VikWire
 

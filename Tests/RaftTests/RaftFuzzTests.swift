@@ -1,6 +1,5 @@
 import Glibc
 import Testing
-import VikDB
 import VikTestSupport
 import VikWire
 

@@ -1,5 +1,6 @@
 import NIOCore
-import VikDB
+import VikNode
+import VikPlatform
 import VikTestSupport
 import VikWire
 

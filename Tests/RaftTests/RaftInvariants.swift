@@ -1,4 +1,4 @@
-import VikDB
+import VikNode
 import VikTestSupport
 import VikWire
 

@@ -1,6 +1,6 @@
 import NIOCore
 import Testing
-import VikDB
+import VikNode
 import VikTestSupport
 import VikWire
 

@@ -1,5 +1,6 @@
 import Testing
-import VikDB
+import VikNode
+import VikPlatform
 import VikTestSupport
 import VikWire
 

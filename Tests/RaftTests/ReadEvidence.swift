@@ -1,4 +1,4 @@
-import VikDB
+import VikNode
 import VikWire
 
 /// Checks why a leader gives out a read index: a majority must have shown that they were in its term after the read

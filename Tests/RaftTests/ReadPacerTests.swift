@@ -1,5 +1,6 @@
 import Testing
-import VikDB
+import VikNode
+import VikPlatform
 
 @Suite struct ReadPacerTests {
     /// A pacer whose rounds took these numbers of ticks, and which has just begun another.

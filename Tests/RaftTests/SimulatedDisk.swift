@@ -1,5 +1,5 @@
 import NIOCore
-import VikDB
+import VikNode
 import VikTestSupport
 import VikWire
 

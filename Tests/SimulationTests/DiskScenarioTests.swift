@@ -1,6 +1,10 @@
 import Testing
-import VikDB
+import VikNode
+import VikPlatform
+import VikService
+import VikServiceTestSupport
 import VikSimulator
+import VikStorage
 import VikTestSupport
 
 /// disk-full and slow-disk, at a leader and at a follower.

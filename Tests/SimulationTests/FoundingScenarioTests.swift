@@ -1,5 +1,4 @@
 import Testing
-import VikDB
 import VikSimulator
 import VikTestSupport
 import VikWire

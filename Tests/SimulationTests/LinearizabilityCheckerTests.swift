@@ -1,5 +1,4 @@
 import Testing
-import VikDB
 import VikTestSupport
 import VikWire
 

@@ -1,5 +1,5 @@
 import Testing
-import VikDB
+import VikServiceTestSupport
 import VikSimulator
 import VikTestSupport
 import VikWire

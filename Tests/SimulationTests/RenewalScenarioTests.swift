@@ -1,6 +1,9 @@
 import NIOCore
 import Testing
-import VikDB
+import VikNode
+import VikPlatform
+import VikService
+import VikServiceTestSupport
 import VikSimulator
 import VikTestSupport
 import VikWire

@@ -1,6 +1,8 @@
 import Glibc
 import Testing
-import VikDB
+import VikNode
+import VikService
+import VikServiceTestSupport
 import VikSimulator
 import VikTestSupport
 import VikWire

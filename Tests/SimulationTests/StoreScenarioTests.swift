@@ -1,5 +1,5 @@
 import Testing
-import VikDB
+import VikNode
 import VikSimulator
 import VikTestSupport
 import VikWire

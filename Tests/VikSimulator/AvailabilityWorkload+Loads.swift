@@ -1,4 +1,6 @@
-import VikDB
+import VikNode
+import VikService
+import VikServiceTestSupport
 import VikTestSupport
 import VikWire
 

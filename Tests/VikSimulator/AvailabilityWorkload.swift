@@ -1,5 +1,10 @@
 import NIOCore
-import VikDB
+import VikNode
+import VikPlatform
+import VikService
+import VikServiceTestSupport
+import VikStorage
+import VikStorageTestSupport
 import VikTestSupport
 import VikWire
 

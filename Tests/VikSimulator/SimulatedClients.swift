@@ -1,5 +1,6 @@
 import NIOCore
-import VikDB
+import VikService
+import VikServiceTestSupport
 import VikTestSupport
 import VikWire
 

@@ -1,5 +1,4 @@
 import NIOCore
-import VikDB
 import VikTestSupport
 import VikWire
 

@@ -1,6 +1,10 @@
 import Logging
-import VikDB
+import VikNode
+import VikPlatform
+import VikService
+import VikStorage
 import VikTestSupport
+import VikTransport
 import VikWire
 
 /// A machine of the simulation: an address and a disk, and most of the time a process. Bound to its simulation.

@@ -1,5 +1,8 @@
 import Synchronization
-import VikDB
+import VikNode
+import VikPlatform
+import VikService
+import VikServiceTestSupport
 import VikTestSupport
 import VikWire
 

@@ -1,5 +1,7 @@
 import NIOCore
-import VikDB
+import VikRecovery
+import VikService
+import VikServiceTestSupport
 import VikTestSupport
 import VikWire
 

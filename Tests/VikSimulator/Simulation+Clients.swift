@@ -1,5 +1,8 @@
 import NIOCore
-import VikDB
+import VikNode
+import VikPlatform
+import VikService
+import VikServiceTestSupport
 import VikTestSupport
 import VikWire
 

@@ -1,5 +1,7 @@
 import Glibc
-import VikDB
+import VikNode
+import VikPlatform
+import VikStorage
 import VikTestSupport
 import VikWire
 

@@ -1,6 +1,7 @@
 import NIOCore
-import VikDB
+import VikNode
 import VikTestSupport
+import VikTransport
 import VikWire
 
 /// Messages and connections.

@@ -1,4 +1,7 @@
-import VikDB
+import VikNode
+import VikPlatform
+import VikRecovery
+import VikStorageTestSupport
 import VikTestSupport
 import VikWire
 

@@ -1,4 +1,7 @@
-import VikDB
+import VikNode
+import VikService
+import VikServiceTestSupport
+import VikStorage
 import VikTestSupport
 import VikWire
 

@@ -1,4 +1,8 @@
-import VikDB
+import VikNode
+import VikService
+import VikServiceTestSupport
+import VikStorage
+import VikStorageTestSupport
 import VikTestSupport
 import VikWire
 

@@ -1,4 +1,6 @@
-import VikDB
+import VikPlatform
+import VikServiceTestSupport
+import VikStorageTestSupport
 import VikTestSupport
 import VikWire
 

@@ -1,5 +1,6 @@
 import NIOCore
-import VikDB
+import VikService
+import VikStorage
 import VikTestSupport
 import VikWire
 

@@ -1,4 +1,5 @@
 import NIOCore
+import VikStorageTestSupport
 import VikTestSupport
 import VikWire
 

@@ -1,7 +1,6 @@
 import CVikZlib
 import NIOCore
 import Testing
-import VikDB
 import VikTestSupport
 import VikWire
 

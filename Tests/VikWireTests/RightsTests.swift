@@ -43,18 +43,4 @@ import VikWire
         #expect(set.covers(KeyRange(prefix: key)) == isAllowed)
         #expect(!set.covers(KeyRange(start: key, end: Array(".vikdb/waiters0".utf8))))
     }
-
-    @Test func aTokenCommandDecodesOnlyWhenWhole() throws {
-        var random = Seeds.announced()
-        for _ in 0..<100 {
-            let command = TokenCommand.random(&random)
-            var payload = command.encoded()
-            #expect(try TokenCommand(from: payload) == command)
-            for length in 0..<payload.readableBytes {
-                #expect(throws: WireError.self) { try TokenCommand(from: payload.getSlice(at: 0, length: length)!) }
-            }
-            payload.writeInteger(UInt8(0))
-            #expect(throws: WireError.self) { try TokenCommand(from: payload) }
-        }
-    }
 }

@@ -1,6 +1,5 @@
 import NIOCore
 import Testing
-import VikDB
 import VikTestSupport
 import VikWire
 
@@ -13,20 +12,6 @@ import VikWire
     @Test func theSpecification() throws {
         #expect(Self.example.encoded() == SpecExamples["transaction"])
         #expect(try Transaction(from: SpecExamples["transaction"]) == Self.example)
-    }
-
-    @Test func whatIsWrittenIsRead() throws {
-        for seed in Seeds.list(300) {
-            var random = SplitMix64(seed: seed)
-            func bytes(_ limit: Int, _ random: inout SplitMix64) -> [UInt8] {
-                (0..<Int.random(in: 1...limit, using: &random)).map { _ in .random(in: 0...255, using: &random) }
-            }
-            let transaction = Transaction.random(
-                on: ClusterModel(), key: { bytes(20, &$0) }, value: { bytes(200, &$0) }, &random)
-            let encoded = transaction.encoded()
-            #expect(encoded.readableBytes == transaction.encodedBytes)
-            #expect(try Transaction(from: encoded) == transaction, "seed \(seed)")
-        }
     }
 
     @Test func whatIsCutOffOrTooLongIsRejected() {

@@ -1,6 +1,5 @@
 import NIOCore
 import Testing
-import VikDB
 import VikTestSupport
 import VikWire
 

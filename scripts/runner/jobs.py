@@ -9,13 +9,24 @@ from collections import defaultdict
 from dataclasses import dataclass
 from pathlib import Path
 
-# The tests in these folders assert nothing about real time, and use no socket.
-COMPUTING_FOLDERS = ("RaftTests", "SimulationTests", "StoreTests", "VikWireTests", "VikDBTests/Node")
+# The tests in these targets assert nothing about real time, and use no socket.
+COMPUTING_TARGETS = (
+    "RaftTests",
+    "SimulationTests",
+    "VikClientCommandsTests",
+    "VikLintTests",
+    "VikNodeCommandsTests",
+    "VikNodeTests",
+    "VikPlatformTests",
+    "VikRecoveryTests",
+    "VikStorageTests",
+    "VikWireTests",
+)
 # The slowest jobs start first, so that none is left running alone.
-SLOWEST_JOB = "VikDBTests/Gateway/API"
+SLOWEST_JOB = "VikGatewayTests/API"
 SLOW_JOBS = re.compile(
     r"ContinuousBackup|SnapshotCatchUp|Recipe|Membership|SwiftClient|BackupAndRecovery|StorageBenchmark|Lock|Undo"
-    r"|VikDBTests|test_lock|Deployment|NetworkRoute|SetupMachine"
+    r"|Vik(DB|Gateway|Network|Transport)Tests|test_lock|Deployment|NetworkRoute|SetupMachine"
 )
 SWIFT_SUMMARY = re.compile(r"^.{0,4}Test run with ([1-9]\d*) test", re.MULTILINE)
 PYTEST_SUMMARY = re.compile(r"^(?:\d+ failed, )?([1-9]\d*) passed", re.MULTILINE)
@@ -45,7 +56,7 @@ class Job:
 class SwiftTest:
     # `Module.Suite/function()`, or `Module.Module/Suite/function()` where an enum holds the module's suites.
     name: str
-    # The target's folder and at most two folders below it, such as `VikDBTests/Node`.
+    # The target's folder and at most one folder below it, such as `VikGatewayTests/API`.
     folder: str
     is_real_time: bool
 
@@ -79,17 +90,15 @@ def list_swift_tests(program: str) -> list[SwiftTest]:
         # An id ends with the source location.
         name = record["id"].rpartition("/")[0]
         file = Path(record["sourceLocation"]["_filePath"].rpartition("/Tests/")[2])
-        folder = "/".join(file.parent.parts[:3])
+        folder = "/".join(file.parent.parts[:2])
         tests.append(SwiftTest(name, folder, is_real_time=".realTime" in record.get("_tags", [])))
     return tests
 
 
 def job_of(test: SwiftTest) -> tuple[str, Kind]:
     """The name and the kind of the job that runs a test which does not need real time."""
-    if test.module in COMPUTING_FOLDERS:
+    if test.module in COMPUTING_TARGETS:
         return test.module, Kind.COMPUTING
-    if test.folder in COMPUTING_FOLDERS:
-        return test.folder, Kind.COMPUTING
     if test.module == "ProcessTests":
         return test.suite_name, Kind.WAITING
     return test.folder, Kind.WAITING

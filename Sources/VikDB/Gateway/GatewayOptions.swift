@@ -129,7 +129,7 @@ package struct GatewayLimits: Sendable, Equatable {
     package init() {}
 
     /// A limit, and the flag to mention in error messages.
-    struct Limit {
+    package struct Limit {
         var value: Int
         var flag: String
 
@@ -152,8 +152,8 @@ package struct GatewayLimits: Sendable, Equatable {
     /// The body limit for lease requests, in bytes, and the number of leases that one request may renew.
     static let leaseBody = Limit(64 << 10, "fixed")
     static let renewals = Limit(WireLimits.maxOperationsPerCommand, "fixed")
-    var key: Limit { Limit(maxKeyBytes, "-max-key-bytes") }
-    var value: Limit { Limit(maxValueBytes, "-max-value-bytes") }
+    package var key: Limit { Limit(maxKeyBytes, "-max-key-bytes") }
+    package var value: Limit { Limit(maxValueBytes, "-max-value-bytes") }
     var batch: Limit { Limit(maxBatchBytes, "-max-batch-bytes") }
     var batchPairs: Limit { Limit(maxBatchPairs, "-max-batch-pairs") }
     var transaction: Limit { Limit(maxTransactionOperations, "-max-txn-operations") }

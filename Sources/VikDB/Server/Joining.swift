@@ -117,7 +117,7 @@ final class JoinRounds {
         let place = PeerAddress(address, resolver: resolver, eventLoop: eventLoop, options: options, logger: logger)
         place.find { [self] result in
             let addresses = (try? result.get()) ?? []
-            let isHere = addresses.isEmpty || addresses.contains { OwnAddress.isBindable($0.ipAddress ?? "") != false }
+            let isHere = addresses.isEmpty || addresses.contains { SystemHosts.isBindable($0.ipAddress ?? "") != false }
             if !isHere, !hasToldOfReplacement {
                 hasToldOfReplacement = true
                 logger.warning(

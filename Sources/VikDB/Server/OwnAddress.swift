@@ -28,7 +28,7 @@ package struct OwnAddress {
     ///   - cluster: the entries of `-cluster`.
     ///   - advertised: `-advertise-replication`, which overrides the search.
     package static func find(
-        in cluster: [HostPort], port: Int, advertised: HostPort?, isLocal: @escaping HostCheck = isBindable,
+        in cluster: [HostPort], port: Int, advertised: HostPort?, isLocal: @escaping HostCheck = SystemHosts.isBindable,
         timeouts: ResolverTimeouts = ResolverTimeouts()
     ) throws(StartError) -> HostPort {
         if let advertised {
@@ -59,19 +59,6 @@ package struct OwnAddress {
                 "several entries of -cluster could be this node (\(matches.map(\.description).joined(separator: ", ")))"
                     + ": say which one with -advertise-replication host:port")
         }
-    }
-
-    /// Resolves `host`, and tries to bind a socket to one of its addresses, on any free port.
-    @Sendable package static func isBindable(_ host: String) -> Bool? {
-        guard let addresses = try? SystemHosts.lookUp(host) else { return nil }
-        return addresses.contains(where: canBind)
-    }
-
-    private static func canBind(to address: SocketAddress) -> Bool {
-        let descriptor = socket(Int32(address.protocol.rawValue), Int32(SOCK_STREAM.rawValue), 0)
-        guard descriptor >= 0 else { return false }
-        defer { close(descriptor) }
-        return address.withSockAddr { pointer, size in bind(descriptor, pointer, socklen_t(size)) == 0 }
     }
 }
 

@@ -26,7 +26,7 @@ package struct OwnMember: Sendable {
     ///   - joined: the cluster's response, if the node had to ask.
     package static func find(
         _ settings: NodeSettings, store: StoreID, stored: Configuration?, joined: JoinedMember?, logger: Logger,
-        isLocal: @escaping OwnAddress.HostCheck = OwnAddress.isBindable
+        isLocal: @escaping OwnAddress.HostCheck = SystemHosts.isBindable
     ) throws(StartError) -> OwnMember {
         guard let replication = settings.replication else { return try alone(store: store, stored: stored) }
         if let joined {

@@ -109,6 +109,19 @@ package enum SystemHosts {
     /// Further addresses of a name are ignored.
     static let maxAddresses = 16
 
+    /// Resolves `host`, and tries to bind a socket to one of its addresses, on any free port.
+    @Sendable package static func isBindable(_ host: String) -> Bool? {
+        guard let addresses = try? lookUp(host) else { return nil }
+        return addresses.contains(where: canBind)
+    }
+
+    private static func canBind(to address: SocketAddress) -> Bool {
+        let descriptor = socket(Int32(address.protocol.rawValue), Int32(SOCK_STREAM.rawValue), 0)
+        guard descriptor >= 0 else { return false }
+        defer { close(descriptor) }
+        return address.withSockAddr { pointer, size in bind(descriptor, pointer, socklen_t(size)) == 0 }
+    }
+
     @Sendable package static func lookUp(_ host: String) throws(HostLookUpError) -> [SocketAddress] {
         var hints = addrinfo()
         hints.ai_socktype = Int32(SOCK_STREAM.rawValue)

@@ -1,5 +1,6 @@
 import NIOCore
-import VikDB
+import VikPlatform
+import VikStorageTestSupport
 import VikTestSupport
 import VikWire
 

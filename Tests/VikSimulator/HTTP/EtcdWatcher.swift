@@ -1,5 +1,5 @@
 import NIOCore
-import VikDB
+import VikStorage
 import VikTestSupport
 import VikWire
 

@@ -1,5 +1,7 @@
 import NIOCore
-import VikDB
+import VikGateway
+import VikNode
+import VikStorage
 import VikTestSupport
 import VikWire
 

@@ -1,4 +1,4 @@
-import VikDB
+import VikStorageTestSupport
 import VikTestSupport
 import VikWire
 

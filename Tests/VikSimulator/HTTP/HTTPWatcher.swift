@@ -1,5 +1,7 @@
 import NIOCore
-import VikDB
+import VikNode
+import VikPlatform
+import VikStorage
 import VikTestSupport
 import VikWire
 

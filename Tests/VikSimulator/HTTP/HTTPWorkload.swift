@@ -1,6 +1,11 @@
 import Foundation
 import NIOCore
-import VikDB
+import VikGateway
+import VikNode
+import VikPlatform
+import VikService
+import VikStorage
+import VikStorageTestSupport
 import VikTestSupport
 import VikWire
 

@@ -1,5 +1,5 @@
 import NIOCore
-import VikDB
+import VikPlatform
 import VikTestSupport
 import VikWire
 

@@ -1,5 +1,5 @@
 import Foundation
-import VikDB
+import VikPlatform
 import VikTestSupport
 import VikWire
 

@@ -1,6 +1,6 @@
 import NIOCore
 import NIOEmbedded
-import VikDB
+import VikGateway
 import VikTestSupport
 import VikWire
 

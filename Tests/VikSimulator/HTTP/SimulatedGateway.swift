@@ -2,7 +2,10 @@ import Logging
 import NIOCore
 import NIOEmbedded
 import Synchronization
-import VikDB
+import VikGateway
+import VikNode
+import VikService
+import VikStorage
 import VikTestSupport
 import VikWire
 

@@ -1,4 +1,6 @@
-import VikDB
+import VikNode
+import VikPlatform
+import VikStorageTestSupport
 import VikTestSupport
 import VikWire
 

@@ -1,4 +1,5 @@
-import VikDB
+import VikPlatform
+import VikStorageTestSupport
 import VikTestSupport
 import VikWire
 

@@ -6,7 +6,7 @@ extension Span<UInt8> {
         count == name.utf8CodeUnitCount && hasPrefix(name)
     }
 
-    func hasPrefix(_ prefix: StaticString) -> Bool {
+    package func hasPrefix(_ prefix: StaticString) -> Bool {
         guard count >= prefix.utf8CodeUnitCount else { return false }
         return prefix.withUTF8Buffer { prefix in
             for offset in 0..<prefix.count where self[offset] != prefix[offset] { return false }
@@ -68,7 +68,7 @@ extension Span<UInt8> {
 
 extension String {
     /// A copy of `bytes`, with replacement characters for invalid UTF-8.
-    init(copying bytes: Span<UInt8>) {
+    package init(copying bytes: Span<UInt8>) {
         self = bytes.withUnsafeBufferPointer { String(decoding: $0, as: UTF8.self) }
     }
 }

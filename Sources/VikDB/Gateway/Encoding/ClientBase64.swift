@@ -1,3 +1,5 @@
+import VikWire
+
 /// Decodes the Base64 in a request's target or in etcd's messages, which may use either alphabet.
 enum ClientBase64 {
     /// - Parameter failure: returns the response for the reason why `text` is not Base64.

@@ -1,13 +1,13 @@
 /// An enum of the fields of a JSON object, whose raw values are their names. It has at most 32 cases.
-protocol JSONField: CaseIterable, Equatable, RawRepresentable<String> where AllCases == [Self] {}
+package protocol JSONField: CaseIterable, Equatable, RawRepresentable<String> where AllCases == [Self] {}
 
 /// The fields that an object may have, and those that a ``JSONReader`` has read so far.
-struct FieldSet<Field: JSONField> {
+package struct FieldSet<Field: JSONField> {
     private let allowed: [Field]
     /// A bit for each position in `allowed`.
     private var seen: UInt32 = 0
 
-    init(allowing allowed: [Field] = Field.allCases) {
+    package init(allowing allowed: [Field] = Field.allCases) {
         self.allowed = allowed
     }
 

@@ -10,10 +10,10 @@ import VikWire
 ///
 /// For a PUT of a 256-byte value, JSONDecoder and Data's Base64 take 2.4 us. This reader and ``Base64`` take 0.8 to 1.1
 /// us, including encoding the command.
-struct JSONReader {
+package struct JSONReader {
     /// The raw contents of a string, between its quotes.
-    struct StringLiteral: Equatable {
-        var range: Range<Int>
+    package struct StringLiteral: Equatable {
+        package var range: Range<Int>
         var hasEscapes: Bool
     }
 
@@ -22,14 +22,17 @@ struct JSONReader {
 
     private var offset = 0
 
-    mutating func beginObject(_ bytes: Span<UInt8>) throws(HTTPFailure) {
+    package init() {}
+
+    package mutating func beginObject(_ bytes: Span<UInt8>) throws(HTTPFailure) {
         try expect(UInt8(ascii: "{"), in: bytes)
     }
 
     /// Reads up to the value of the next field.
     ///
     /// - Returns: nil after the closing brace.
-    mutating func nextField<Field>(_ fields: inout FieldSet<Field>, in bytes: Span<UInt8>) throws(HTTPFailure) -> Field?
+    package mutating func nextField<Field>(_ fields: inout FieldSet<Field>, in bytes: Span<UInt8>) throws(HTTPFailure)
+        -> Field?
     {
         if fields.isEmpty, peek(bytes) == UInt8(ascii: "}") {
             offset += 1
@@ -55,7 +58,7 @@ struct JSONReader {
         return try !endsList(UInt8(ascii: "]"), in: bytes)
     }
 
-    mutating func readString(_ bytes: Span<UInt8>) throws(HTTPFailure) -> StringLiteral {
+    package mutating func readString(_ bytes: Span<UInt8>) throws(HTTPFailure) -> StringLiteral {
         guard peek(bytes) == UInt8(ascii: "\"") else { throw unexpected("a string", in: bytes) }
         offset += 1
         let start = offset
@@ -100,7 +103,7 @@ struct JSONReader {
     }
 
     /// Consumes all characters that can occur in a number, including a fraction or exponent, and returns their range.
-    mutating func readDigits(_ bytes: Span<UInt8>) -> Range<Int> {
+    package mutating func readDigits(_ bytes: Span<UInt8>) -> Range<Int> {
         _ = peek(bytes)
         let start = offset
         while offset < bytes.count {
@@ -115,13 +118,13 @@ struct JSONReader {
     }
 
     /// A string, a whole number or a boolean.
-    enum Scalar {
+    package enum Scalar {
         case string(StringLiteral)
         case number(UInt64)
         case boolean(Bool)
     }
 
-    mutating func readScalar(_ bytes: Span<UInt8>) throws(HTTPFailure) -> Scalar {
+    package mutating func readScalar(_ bytes: Span<UInt8>) throws(HTTPFailure) -> Scalar {
         switch peek(bytes) {
         case UInt8(ascii: "\""): return .string(try readString(bytes))
         case UInt8(ascii: "t"), UInt8(ascii: "f"): return .boolean(try readBoolean(bytes))
@@ -149,7 +152,7 @@ struct JSONReader {
     }
 
     /// Reads a string and resolves its escapes.
-    mutating func readText(_ bytes: Span<UInt8>) throws(HTTPFailure) -> String {
+    package mutating func readText(_ bytes: Span<UInt8>) throws(HTTPFailure) -> String {
         try withText(of: try readString(bytes), in: bytes) { String(copying: $0) }
     }
 
@@ -164,7 +167,7 @@ struct JSONReader {
     }
 
     /// Consumes `null` if it comes next.
-    mutating func skipNull(_ bytes: Span<UInt8>) -> Bool {
+    package mutating func skipNull(_ bytes: Span<UInt8>) -> Bool {
         _ = peek(bytes)
         guard bytes.extracting(offset..<bytes.count).hasPrefix("null") else { return false }
         offset += 4
@@ -172,14 +175,14 @@ struct JSONReader {
     }
 
     /// Only whitespace may follow the object.
-    mutating func end(_ bytes: Span<UInt8>) throws(HTTPFailure) {
+    package mutating func end(_ bytes: Span<UInt8>) throws(HTTPFailure) {
         guard peek(bytes) == nil else { throw unexpected("nothing after the object", in: bytes) }
     }
 
     /// Calls `body` with the text of a string, copied only if it has escapes.
     ///
     /// - Throws: a 400 for an invalid JSON escape, or any error from `body`.
-    func withText<Result>(
+    package func withText<Result>(
         of literal: StringLiteral, in bytes: Span<UInt8>, _ body: (Span<UInt8>) throws(HTTPFailure) -> Result
     ) throws(HTTPFailure) -> Result {
         guard literal.hasEscapes else { return try body(bytes.extracting(literal.range)) }
@@ -269,7 +272,7 @@ struct JSONReader {
     }
 
     /// Skips white space, and returns the next byte without consuming it.
-    mutating func peek(_ bytes: Span<UInt8>) -> UInt8? {
+    package mutating func peek(_ bytes: Span<UInt8>) -> UInt8? {
         while offset < bytes.count {
             switch bytes[offset] {
             case UInt8(ascii: " "), UInt8(ascii: "\n"), UInt8(ascii: "\r"), UInt8(ascii: "\t"): offset += 1
@@ -286,18 +289,20 @@ struct JSONReader {
 }
 
 /// The decoded keys or values of one request, concatenated in one array to avoid an allocation per item.
-struct ByteStrings {
-    private(set) var bytes: [UInt8] = []
+package struct ByteStrings {
+    package private(set) var bytes: [UInt8] = []
     private var ends: [Int] = []
 
-    var count: Int { ends.count }
+    package init() {}
 
-    subscript(position: Int) -> ArraySlice<UInt8> {
+    package var count: Int { ends.count }
+
+    package subscript(position: Int) -> ArraySlice<UInt8> {
         let start = position == 0 ? 0 : ends[position - 1]
         return bytes[start..<ends[position]]
     }
 
-    mutating func append(_ string: [UInt8]) {
+    package mutating func append(_ string: [UInt8]) {
         bytes += string
         ends.append(bytes.count)
     }
@@ -305,7 +310,7 @@ struct ByteStrings {
     /// Appends the bytes of a JSON string of standard Base64. `name` is the string's name in messages.
     ///
     /// - Throws: a 400 if it is not Base64, a 413 if it has more bytes than `limit`.
-    mutating func append(
+    package mutating func append(
         _ literal: JSONReader.StringLiteral, _ reader: JSONReader, _ body: Span<UInt8>, _ limit: GatewayLimits.Limit,
         name: @autoclosure () -> String
     ) throws(HTTPFailure) {

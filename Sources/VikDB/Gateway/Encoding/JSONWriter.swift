@@ -116,7 +116,7 @@ package struct JSONWriter {
     /// Writes a number of seconds, with up to three decimal places.
     package mutating func field(_ name: StaticString, seconds duration: ClusterDuration) {
         self.name(name)
-        bytes.writeString(Seconds.text(of: duration))
+        bytes.writeString(duration.secondsText)
         isAfterValue = true
     }
 

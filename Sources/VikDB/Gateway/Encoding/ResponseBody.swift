@@ -86,7 +86,7 @@ extension JSONWriter {
     }
 
     /// `expiration` must not be a time of the cluster's clock, which means nothing to clients.
-    mutating func writeExpiration(_ expiration: Expiration) {
+    package mutating func writeExpiration(_ expiration: Expiration) {
         switch expiration {
         case .after(let left): field("expires_in", left.secondsRoundedUp)
         case .withLease(let etcdID): field("lease", LeaseID(etcdID: etcdID))

@@ -8,7 +8,7 @@ package enum Seconds {
     private static let maxMilliseconds: Double = 1e15
 
     /// Returns nil if `text` is not such a number. Extra decimal places are truncated.
-    static func duration(_ text: Span<UInt8>) -> ClusterDuration? {
+    package static func duration(_ text: Span<UInt8>) -> ClusterDuration? {
         let hasExponent = text.indices.contains { text[$0] == UInt8(ascii: "e") || text[$0] == UInt8(ascii: "E") }
         if hasExponent { return duration(ofPower: text) }
         let point = text.firstOffset(of: UInt8(ascii: ".")) ?? text.count
@@ -40,15 +40,5 @@ package enum Seconds {
             if number < 1 << 56 { number = number * 10 + UInt64(digits[position] - UInt8(ascii: "0")) }
         }
         return number
-    }
-
-    /// As short as possible: `1.5`, `30`.
-    package static func text(of duration: ClusterDuration) -> String {
-        var text = "\(duration.seconds)"
-        let fraction = duration.milliseconds % 1_000
-        guard fraction > 0 else { return text }
-        text += "." + String(fraction, width: 3)
-        while text.last == "0" { text.removeLast() }
-        return text
     }
 }

@@ -68,7 +68,7 @@ package struct HTTPFailure: Error, Equatable, Sendable {
         return failure
     }
 
-    static func malformed(_ message: String) -> HTTPFailure {
+    package static func malformed(_ message: String) -> HTTPFailure {
         HTTPFailure(.badRequest, message)
     }
 
@@ -89,7 +89,7 @@ package struct HTTPFailure: Error, Equatable, Sendable {
     }
 
     /// - Parameter what: what is too large, and how large it is.
-    static func tooLarge(_ what: String, _ limit: GatewayLimits.Limit) -> HTTPFailure {
+    package static func tooLarge(_ what: String, _ limit: GatewayLimits.Limit) -> HTTPFailure {
         HTTPFailure(.tooLarge, "\(what), the limit is \(limit.value) (\(limit.flag))")
     }
 

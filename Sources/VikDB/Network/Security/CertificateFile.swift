@@ -39,6 +39,13 @@ enum CertificateFile {
     }
 }
 
+extension TrustedAuthorities {
+    /// Trusts every certificate in `file`, even one that is not a CA's.
+    package init(file: [UInt8]) throws(CredentialsError) {
+        self.init(certificates: try CertificateFile.certificates(file, orThrow: .noAuthority))
+    }
+}
+
 extension PeerCertificate {
     /// The first certificate in a PEM file; nil if there is none, or the file is damaged.
     package init?(pem: [UInt8]) {
@@ -103,15 +110,15 @@ package enum CredentialsError: Error, CustomStringConvertible {
 }
 
 /// An operator's private key, and the certificates that go with it.
-struct CertifiedKey {
+package struct CertifiedKey {
     /// The leaf certificate, followed by any intermediates.
     let chain: [ParsedCertificate]
-    let key: NIOSSLPrivateKey
+    package let key: NIOSSLPrivateKey
 
     /// - Parameters:
     ///   - certificate: the leaf certificate followed by any intermediates, in PEM.
     ///   - key: in PEM.
-    init(certificate: [UInt8], key: [UInt8]) throws(CredentialsError) {
+    package init(certificate: [UInt8], key: [UInt8]) throws(CredentialsError) {
         chain = try CertificateFile.certificates(certificate, orThrow: .noCertificate)
         guard let block = PEMBlock.all(in: key).first(where: \.isKey) else { throw .noKey }
         if block.isEncrypted { throw .encryptedKey }
@@ -124,14 +131,14 @@ struct CertifiedKey {
     }
 
     /// The chain in the form that NIOSSL expects.
-    var sources: [NIOSSLCertificateSource] {
+    package var sources: [NIOSSLCertificateSource] {
         get throws(CredentialsError) {
             try CertificateFile.forTLS(chain, orThrow: .damagedCertificate).map { .certificate($0) }
         }
     }
 
     /// - Throws: `.otherKey` if the TLS library rejects the key pair despite the earlier check.
-    static func context(_ configuration: TLSConfiguration) throws(CredentialsError) -> NIOSSLContext {
+    package static func context(_ configuration: TLSConfiguration) throws(CredentialsError) -> NIOSSLContext {
         guard let context = try? NIOSSLContext(configuration: configuration) else { throw .otherKey }
         return context
     }

@@ -52,7 +52,7 @@ package final class SecureChannel: ChannelDuplexHandler {
     /// - Parameters:
     ///   - role: the other side's role.
     ///   - make: creates the TLS handler with the given verification callback.
-    static func handlers(
+    package static func handlers(
         trusting authorities: TrustedAuthorities, as role: TrustedAuthorities.CertificateUse,
         _ make: (@escaping NIOSSLCustomVerificationCallback) throws -> NIOSSLHandler
     ) rethrows -> [any ChannelHandler] {
@@ -156,9 +156,9 @@ private final class PeerVerification {
 /// Why TLS ended a connection.
 package struct SecureChannelError: Error, CustomStringConvertible {
     /// BoringSSL's reason code, such as `CERTIFICATE_VERIFY_FAILED`, or else the error's text.
-    let cause: String
+    package let cause: String
     /// Why the other side's certificate was rejected, if it was.
-    let objection: CertificateObjection?
+    package let objection: CertificateObjection?
 
     fileprivate static let expired = SecureChannelError(cause: "the certificate has expired", objection: nil)
 

@@ -5,9 +5,9 @@ import Glibc
 ///
 /// Verification uses OpenSSL rather than swift-nio-ssl's BoringSSL. Given several certificates with a CA's name and
 /// key, BoringSSL may pick an expired one, and it does not trust an intermediate CA without its issuer.
-struct TrustedAuthorities: Sendable {
+package struct TrustedAuthorities: Sendable {
     /// The role in which a certificate is presented.
-    enum CertificateUse: String {
+    package enum CertificateUse: String {
         case client = "ssl_client"
         case server = "ssl_server"
     }
@@ -74,7 +74,7 @@ struct TrustedAuthorities: Sendable {
 package struct CertificateObjection: Equatable, Sendable, CustomStringConvertible {
     package let description: String
     /// Whether no trusted CA has signed it.
-    private(set) var isUntrusted: Bool = false
+    package private(set) var isUntrusted: Bool = false
 
     private static let untrustedCodes: Set<Int32> = [
         X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT, X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT_LOCALLY,

@@ -1,4 +1,5 @@
 import NIOCore
+import VikWire
 
 /// Reads a protocol buffer message in its JSON form, as leniently as etcd does: names in either spelling, numbers in
 /// quotes or not, enums by name or number, and both Base64 alphabets with line breaks. Unknown fields and nulls are

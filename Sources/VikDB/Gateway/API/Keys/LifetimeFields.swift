@@ -1,7 +1,7 @@
 import VikWire
 
 /// The lifetime that a request gives a key: at most one of `ttl`, `lease` and `keep_ttl`.
-struct LifetimeFields {
+package struct LifetimeFields {
     static let names = ["ttl", "lease", "keep_ttl"]
 
     private var lifetimes: [Lifetime] = []
@@ -62,5 +62,5 @@ struct LifetimeFields {
     private static let noTime = HTTPFailure.malformed(
         "\"ttl\" is not a number of seconds from \(WireLimits.lifetimes.lowerBound.seconds) to "
             + "\(WireLimits.lifetimes.upperBound.seconds)")
-    static let noLease = HTTPFailure.malformed("\"lease\" is not the \"id\" of a lease")
+    package static let noLease = HTTPFailure.malformed("\"lease\" is not the \"id\" of a lease")
 }

@@ -1,0 +1,122 @@
+import ArgumentParser
+import NIOCore
+import VikClient
+import VikCommandLine
+import VikPlatform
+
+/// `vikdb health`: checks whether nodes are ready for clients.
+struct HealthCommand: RemoteCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "health", abstract: "Checks whether each endpoint is ready for clients.",
+        discussion: """
+            The exit status is 0 if all -endpoints are ready, and 4 otherwise. Each is checked once, unless -timeout \
+            gives it time to become ready.
+
+            Warnings go to standard error: a certificate that expires within 30 days, and broken links between nodes. \
+            If the cluster checks access tokens, links are shown only with one.
+            """)
+
+    @Flag(
+        name: .both("links"),
+        help: "Also fail unless all members can reach each other. Use it before restarting the next node.")
+    var requiresLinks: Bool = false
+
+    @OptionGroup var cluster: ClusterFlags
+
+    private static let readinessInterval: Duration = .milliseconds(200)
+    /// Longer, because a node logs each request that uses its root token.
+    private static let linkInterval: Duration = .seconds(1)
+    /// A progress line that wraps cannot be replaced.
+    private static let progressWidth: Int = 79
+
+    /// The response to `/readyz`.
+    private struct Readiness {
+        /// Which checks fail; nil if the node is ready.
+        let failure: String?
+        let isFromNode: Bool
+    }
+
+    /// The response to `/health`, which needs no token.
+    private struct Health: Decodable {
+        let warnings: [String]?
+        /// Nil for a node that has no links, or is too old to report them.
+        let tokenMode: String?
+    }
+
+    func run(_ db: VikClient) async throws {
+        let deadline = ContinuousClock.now + (cluster.timeout ?? .zero)
+        var areAllReady = true
+        var surveyable: [APITarget] = []
+        for (target, node) in try cluster.clientOfEach() {
+            let readiness = try await Self.poll(every: Self.readinessInterval, until: deadline) {
+                await Self.readiness(of: node)
+            } obstacle: {
+                $0.failure
+            }
+            let verdict = readiness.failure.map { "\(Terminal.red("not ready")): \(LogText.escaped($0))" } ?? "ready"
+            try StandardOutput.write(line: "\(target) \(verdict)")
+            if readiness.failure != nil { areAllReady = false }
+            guard readiness.isFromNode, let health = await Self.health(of: node) else { continue }
+            for warning in health.warnings ?? [] { StandardError.warn("health", "\(target): \(warning)") }
+            // Without a token, a request for the status would be logged as a denial.
+            if let mode = health.tokenMode, mode == "off" || db.hasToken { surveyable.append(target) }
+        }
+        if requiresLinks {
+            try await requireLinks(db, until: deadline)
+        } else if !surveyable.isEmpty {
+            let survey = await LinkSurvey.take(db, at: surveyable, isBrief: true)
+            for problem in survey.problems { StandardError.warn("health", problem) }
+        }
+        if !areAllReady { throw CommandFailure("", status: ClusterStatus.unavailable) }
+    }
+
+    private func requireLinks(_ db: VikClient, until deadline: ContinuousClock.Instant) async throws {
+        let survey = try await Self.poll(every: Self.linkInterval, until: deadline) {
+            await LinkSurvey.take(db)
+        } obstacle: {
+            $0.failure?.isDenial == true ? nil : $0.problems.first
+        }
+        for sentence in survey.notes + survey.problems { StandardError.warn("health", sentence) }
+        guard !survey.problems.isEmpty else { return }
+        throw CommandFailure(
+            "", status: survey.failure?.isDenial == true ? ClusterStatus.rejected : ClusterStatus.unavailable)
+    }
+
+    /// Repeats `check` until nothing is worth waiting for or the deadline has passed, and returns the last result.
+    /// Meanwhile a terminal shows the obstacle.
+    private static func poll<Outcome>(
+        every interval: Duration, until deadline: ContinuousClock.Instant, _ check: () async -> Outcome,
+        obstacle: (Outcome) -> String?
+    ) async throws -> Outcome {
+        var outcome = await check()
+        guard obstacle(outcome) != nil, .now < deadline else { return outcome }
+        while let reason = obstacle(outcome), .now < deadline {
+            StandardError.writeProgress(String("waiting: \(LogText.escaped(reason))".prefix(progressWidth)))
+            try await Task.sleep(for: interval)
+            outcome = await check()
+        }
+        StandardError.writeProgress("")
+        // Standard output may write to the same line next.
+        StandardError.drain()
+        return outcome
+    }
+
+    private static func readiness(of node: VikClient) async -> Readiness {
+        let response: APIResponse
+        do {
+            response = try await node.response(to: APIRequest(.get, "/readyz"))
+        } catch {
+            return Readiness(failure: (error as? VikError)?.message ?? "\(error)", isFromNode: false)
+        }
+        if response.status == 200 { return Readiness(failure: nil, isFromNode: true) }
+        let text = String(buffer: response.body)
+        let mark = "failed "
+        let failed = text.split(separator: "\n").filter { $0.hasPrefix(mark) }.map { $0.dropFirst(mark.count) }
+        guard failed.isEmpty else { return Readiness(failure: failed.joined(separator: "; "), isFromNode: true) }
+        return Readiness(failure: VikError(response, toWrite: false).messageWithFlags, isFromNode: false)
+    }
+
+    private static func health(of node: VikClient) async -> Health? {
+        try? await node.response(to: APIRequest(.get, "/health")).body.decoded(as: Health.self)
+    }
+}

@@ -1,0 +1,80 @@
+import ArgumentParser
+import NIOCore
+import VikClient
+import VikPlatform
+
+/// `vikdb status`: shows the cluster in a table.
+struct StatusCommand: RemoteCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "status", abstract: "Shows the leader and each member's replication lag.",
+        discussion: """
+            LAG is the number of log entries a member is behind. HEARD is the time since the leader last heard from \
+            it. Both come from the leader, so they are unknown when there is none.
+
+            Standard error names nodes that cannot reach each other, with the likely cause, and certificates that \
+            expire within 30 days.
+
+            The exit status is 4 if there is no leader. With -output json, the command prints the node's response to \
+            GET /cluster/status, and succeeds even without a leader.
+            """)
+
+    @OptionGroup var format: JSONFlags
+
+    @OptionGroup var cluster: ClusterFlags
+
+    func run(_ db: VikClient) async throws {
+        if format.isJSON {
+            let response = try await db.send(APIRequest(.get, "/cluster/status"))
+            return try StandardOutput.write(line: String(buffer: response))
+        }
+        let status = try await db.clusterStatus()
+        guard status.replication, let members = status.members else {
+            try StandardOutput.write(line: "standalone node, not part of a cluster")
+            for warning in status.warnings ?? [] { StandardError.warn("status", warning) }
+            if db.endpoints.count > 1 {
+                let survey = await LinkSurvey.take(db, isBrief: true)
+                for problem in survey.problems { StandardError.warn("status", problem) }
+            }
+            if let history = try? await HistoryCapacity.status(db) { try StandardOutput.write(line: history.text) }
+            return try await printArchive(db)
+        }
+        var table = TextTable(["MEMBER", "ROLE", "LAG", "HEARD", "API", "REPLICATION"])
+        for member in members.sorted() {
+            table.append([
+                status.name(of: member), status.role(of: member), status.lag(of: member), status.contact(of: member),
+                LogText.escaped(member.apiUrl ?? "unknown"), LogText.escaped(member.address),
+            ])
+        }
+        let peers = status.peerSecurity == "none" ? "unencrypted" : "encrypted"
+        try StandardOutput.write(
+            line: "term \(status.term ?? 0), committed up to \(status.commitIndex ?? 0), peers \(peers)")
+        try StandardOutput.write(line: table.text)
+        if let history = status.history { try StandardOutput.write(line: history.text) }
+        try await printArchive(db)
+        if let trouble = status.trouble { StandardError.write(line: "vikdb status: \(LogText.escaped(trouble))") }
+        let survey = await LinkSurvey.take(db, isBrief: true)
+        for sentence in survey.warnings + survey.problems { StandardError.warn("status", sentence) }
+        guard members.contains(where: \.leads) else {
+            let isLocal = survey.mayHaveLeader && !members.isEmpty
+            let sentence =
+                isLocal
+                ? "this node knows no leader, but others may: add them to -endpoints" : "the cluster has no leader"
+            throw CommandFailure(sentence, status: ClusterStatus.unavailable)
+        }
+    }
+
+    /// Prints nothing for a node that has no archive, predates archives, or does not know.
+    private func printArchive(_ db: VikClient) async throws {
+        guard let archive = try? await db.withTimeout(.zero).archiveStatus() else { return }
+        guard archive.version > 0 else {
+            return try StandardOutput.write(line: "archive has lost files; read the log of vikdb backup -follow")
+        }
+        let seconds = archive.lag.components.seconds
+        let lag = seconds == 0 ? "up to date" : "the oldest write that it lacks is \(seconds) s old"
+        try StandardOutput.write(line: "archive reaches version \(archive.version), \(lag)")
+        guard let age = archive.fullBackupAge?.components.seconds else { return }
+        let overdue = archive.fullBackupOverdue.components.seconds
+        let warning = overdue == 0 ? "" : "; the next was due \(overdue) s ago"
+        try StandardOutput.write(line: "its newest full backup is \(age) s old\(warning)")
+    }
+}

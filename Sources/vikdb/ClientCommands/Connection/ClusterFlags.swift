@@ -1,0 +1,72 @@
+import ArgumentParser
+import Glibc
+import NIOPosix
+import VikClient
+import VikCommandLine
+import VikPlatform
+
+/// Which nodes a command talks to, and how.
+package struct ClusterFlags: ParsableArguments {
+    /// The heading of these flags in every command's help.
+    package static let title: String = "Connection flags"
+
+    @OptionGroup(title: ClusterFlags.title) var given: ConnectionFlags
+
+    package init() {}
+
+    /// Nil unless the flag was given.
+    package var endpoints: [APITarget]? { given.endpoints }
+    /// Nil unless the flag was given. Commands differ in how long they wait by default.
+    package var timeout: Duration? { given.timeout }
+
+    package static var eventLoops: MultiThreadedEventLoopGroup { ConnectionSettings.eventLoops }
+
+    /// - Parameter command: the name that warnings start with.
+    package func client(for command: String) throws(CommandFailure) -> VikClient {
+        try settings().client(for: command, timeout: timeout ?? .seconds(10))
+    }
+
+    func clientOfEach() throws(CommandFailure) -> [(target: APITarget, db: VikClient)] {
+        try settings().clientOfEach()
+    }
+
+    /// The flags with which a suggested command reaches the same cluster as `db`, each with a leading space.
+    func shellArguments(_ db: VikClient) -> String {
+        var arguments = ""
+        func add(_ flag: String, _ value: String?) {
+            if let value { arguments += " -\(flag) \(value.shellQuoted)" }
+        }
+        // Endpoints from the environment are spelled out too, since it may have been set for this command alone.
+        if given.endpoints != nil || getenv("VIKDB_ENDPOINTS") != nil {
+            add("endpoints", db.endpoints.map(\.description).joined(separator: ","))
+        }
+        add("token-file", given.tokenFile)
+        add("tls-ca-file", given.tlsCAFile)
+        add("tls-cert-file", given.tlsCertFile)
+        add("tls-key-file", given.tlsKeyFile)
+        return arguments
+    }
+
+    /// The flags, with defaults from the environment; or without any of those, the node installed on this machine.
+    private func settings() throws(CommandFailure) -> ConnectionSettings {
+        if !hasConnectionSetting, let node = InstalledNode() { return node.connection }
+        return ConnectionSettings(endpoints: try targets(), flags: given.credentials)
+    }
+
+    /// Any of them may be meant for another cluster than the one that this machine belongs to.
+    private var hasConnectionSetting: Bool {
+        let hasFlag = endpoints != nil || given.credentials.hasTLSFlag || given.credentials.tokenFile != nil
+        let variables = ["ENDPOINTS", "TLS_CA_FILE", "TLS_CERT_FILE", "TLS_KEY_FILE", "TOKEN", "TOKEN_FILE"]
+        return hasFlag || variables.contains { ConnectionSettings.variable("VIKDB_" + $0) != nil }
+    }
+
+    private func targets() throws(CommandFailure) -> [APITarget] {
+        if let endpoints { return endpoints }
+        let text = ConnectionSettings.variable("VIKDB_ENDPOINTS") ?? "http://localhost:8080"
+        do {
+            return try FlagValues.endpoints(text)
+        } catch {
+            throw CommandFailure("VIKDB_ENDPOINTS: \(error)", status: EX_USAGE)
+        }
+    }
+}

@@ -1,0 +1,73 @@
+import ArgumentParser
+import FoundationEssentials
+import VikClient
+import VikCommandLine
+
+/// `vikdb diff`: shows how values differ between two points.
+struct DiffCommand: RemoteCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "diff", abstract: "Shows how keys have changed since an earlier point.",
+        discussion: """
+              vikdb diff -prefix config/ -since 1h
+
+            Text values are shown as a unified diff, with control characters escaped, and binary ones by their size. \
+            Keys that have their earlier value again are left out.
+            """)
+
+    @OptionGroup var selection: HistoryFlags
+
+    @Option(name: .both("since"), help: .point("The earlier state."), transform: FlagValues.point)
+    var since: VikClient.Point
+
+    @Option(name: .both("at"), help: .point("The later state, if not the present."), transform: FlagValues.point)
+    var at: VikClient.Point?
+
+    @OptionGroup var cluster: ClusterFlags
+
+    func validate() throws { try selection.requireKeys() }
+
+    func run(_ db: VikClient) async throws {
+        var scan = try selection.differences(db, since: since)
+        if let at { scan = scan.until(at) }
+        var pages = scan.makeAsyncIterator()
+        while let page = try await pages.nextPage() {
+            switch selection.output {
+            case .text: try StandardOutput.write(lines: page.items.flatMap(lines(of:)))
+            case .json: try StandardOutput.write(lines: page.items.map(jsonLine(of:)))
+            }
+        }
+    }
+
+    private func jsonLine(of difference: VikClient.Difference) throws -> String {
+        try RevisionLine(difference.after, before: difference.before, hasValues: true).jsonLine()
+    }
+
+    /// The diff of one key. A key that does not exist is compared as an empty text.
+    private func lines(of difference: VikClient.Difference) -> [String] {
+        let key = selection.text(of: difference.key)
+        let old = difference.before?.value
+        let new = difference.after.value
+        let oldOrigin = difference.before?.origin ?? "did not exist"
+        let newOrigin = new == nil ? "deleted in \(difference.after.origin)" : difference.after.origin
+        let header = [Terminal.bold("--- \(key)\t\(oldOrigin)"), Terminal.bold("+++ \(key)\t\(newOrigin)")]
+        guard let before = (old ?? "").printableText, let after = (new ?? "").printableText else {
+            return header + ["binary value: \(Self.size(of: old)) before, \(Self.size(of: new)) after"]
+        }
+        return header + UnifiedDiff.lines(from: before, to: after).map(Self.text(of:))
+    }
+
+    private static func size(of value: VikBytes?) -> String {
+        guard let value else { return "none" }
+        return "\(value.data.count) bytes"
+    }
+
+    /// The line with its control characters escaped, in colour on a terminal.
+    private static func text(of line: UnifiedDiff.Line) -> String {
+        let text = line.mark + KeyEncoding.text.text(of: Data(line.text.utf8))
+        switch line.mark {
+        case "-": return Terminal.red(text)
+        case "+": return Terminal.green(text)
+        default: return text
+        }
+    }
+}

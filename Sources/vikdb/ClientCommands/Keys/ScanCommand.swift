@@ -1,0 +1,172 @@
+import ArgumentParser
+import FoundationEssentials
+import VikClient
+import VikCommandLine
+
+/// `vikdb scan`: prints keys in order.
+struct ScanCommand: RemoteCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "scan", abstract: "Lists keys and their values in byte order.",
+        discussion: """
+            Each line has a key, a tab and the value, with control characters escaped.
+
+              vikdb scan -prefix users/
+              vikdb scan -prefix config/ -separator /
+              vikdb scan -start a -end b -keys-only
+
+            -output json prints one object per key, with key and value in Base64, which vikdb import can read. With \
+            -key-encoding base64 or hex, any printed key can be passed back to vikdb get or vikdb delete.
+
+            With -separator, the keys of each subfolder are listed as one line, which has only their common prefix. \
+            In JSON it is {"prefix":"<base64>"}.
+            """)
+
+    @Option(name: .both("prefix"), help: .value("text", "List only keys with this prefix."))
+    var prefix: String?
+
+    @Option(
+        name: .both("separator"), help: .value("text", "List like a directory, with this between the parts of a key."))
+    var separator: String?
+
+    @Option(name: .both("start"), help: .value("key", "Start of the range, inclusive.", default: "unbounded"))
+    var start: String?
+
+    @Option(name: .both("end"), help: .value("key", "End of the range, exclusive.", default: "unbounded"))
+    var end: String?
+
+    @Option(
+        name: .both("limit"), help: .value("keys", "Maximum number of keys.", default: "all"),
+        transform: FlagValues.number(1...Int.max))
+    var limit: Int?
+
+    @Flag(name: .both("reverse"), help: "List keys in descending order.")
+    var reverse = false
+
+    @Flag(name: .both("keys-only"), help: "Print keys without their values.")
+    var keysOnly = false
+
+    @Flag(name: .both("count"), help: "Print only the number of keys.")
+    var count = false
+
+    @Flag(
+        name: .both("snapshot"),
+        help:
+            "Read the whole range from one consistent snapshot. A node keeps only a few of these, and only briefly.")
+    var snapshot = false
+
+    @Option(name: .both("at"), help: .point("List the keys as they were then."), transform: FlagValues.point)
+    var at: VikClient.Point?
+
+    @Flag(name: .both("stale"), help: "Allow stale reads, which need no majority.")
+    var stale = false
+
+    @OptionGroup var keys: KeyFlags
+
+    @Option(
+        name: .both("output"), help: .value("text|json|raw|base64|hex", "Output format of the values."))
+    var output = OutputFormat.text
+
+    @OptionGroup var cluster: ClusterFlags
+
+    private static let pageKeys = 1_000
+
+    /// One line of JSON output.
+    private struct Line: Encodable {
+        let key: Data
+        let value: Data?
+        let version: UInt64
+        let created: UInt64?
+        let writes: UInt64?
+        let expiresIn: Int64?
+        let lease: UInt64?
+
+        init(_ entry: VikClient.Entry, value: Data?) {
+            key = entry.key.data
+            self.value = value
+            version = entry.version
+            created = entry.history?.firstVersion
+            writes = entry.history?.writeCount
+            expiresIn = entry.expiresIn?.components.seconds
+            lease = entry.lease?.id
+        }
+    }
+
+    func validate() throws {
+        if count, limit != nil || keysOnly || reverse {
+            throw ValidationError("-count cannot be combined with -limit, -keys-only or -reverse")
+        }
+        if prefix != nil, start != nil || end != nil {
+            throw ValidationError("-prefix cannot be combined with -start or -end")
+        }
+        if separator?.isEmpty == true { throw ValidationError("-separator is empty") }
+    }
+
+    func run(_ db: VikClient) async throws {
+        let scan = try scan(db)
+        if keysOnly, output.encoding != .text {
+            StandardError.warn("scan", "-output encodes only values; use -key-encoding for keys")
+        }
+        if let separator { return try await list(scan, separatedBy: keys.keyEncoding.bytes(of: separator)) }
+        if count { return try StandardOutput.write(line: "\(await scan.count())") }
+        var left = limit ?? .max
+        for try await page in scan.pageSize(min(left, Self.pageKeys)).pages where !page.isEmpty {
+            try StandardOutput.write(text(of: page.prefix(left)))
+            left -= page.count
+            if left <= 0 { break }
+        }
+    }
+
+    private func list(_ scan: VikClient.Scan, separatedBy separator: Data) async throws {
+        if count { return try StandardOutput.write(line: "\(await scan.folders(separatedBy: separator).count())") }
+        let maxItems = limit ?? .max
+        let items = scan.pageSize(min(maxItems, Self.pageKeys)).folders(separatedBy: separator)
+        for try await item in items.prefix(maxItems) {
+            switch (item, output) {
+            case (.entry(let entry), _): try StandardOutput.write(text(of: [entry]))
+            case (.folder, .json):
+                try StandardOutput.write(line: ["prefix": item.key.data.base64EncodedString()].jsonLine())
+            case (.folder, .raw): if keysOnly { try StandardOutput.write(item.key.data) }
+            case (.folder, _): try StandardOutput.write(line: keys.keyEncoding.text(of: item.key.data))
+            }
+        }
+    }
+
+    private func scan(_ db: VikClient) throws(CommandFailure) -> VikClient.Scan {
+        let bytes = keys.keyEncoding.bytes(of:)
+        let consistency: VikClient.Consistency = stale ? .stale : .linearizable
+        var scan =
+            if let prefix {
+                db.scan(prefix: try bytes(prefix), consistency: consistency)
+            } else {
+                db.scan(from: try bytes(start ?? ""), to: try bytes(end ?? ""), consistency: consistency)
+            }
+        if keysOnly { scan = scan.keysOnly() }
+        if reverse { scan = scan.descending() }
+        // A point in history is a snapshot already.
+        if let at { return scan.at(at) }
+        return snapshot ? scan.snapshot() : scan
+    }
+
+    private func text(of entries: ArraySlice<VikClient.Entry>) throws -> Data {
+        var text = Data()
+        let encoder = JSONEncoder()
+        encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
+        encoder.keyEncodingStrategy = .convertToSnakeCase
+        for entry in entries {
+            let value = keysOnly ? nil : entry.value.data
+            switch output {
+            case .json: text.append(try encoder.encode(Line(entry, value: value)))
+            case .raw:
+                text.append(value ?? entry.key.data)
+                continue
+            case .text, .base64, .hex:
+                keys.keyEncoding.write(entry.key.data, to: &text)
+                guard let value else { break }
+                text.append(UInt8(ascii: "\t"))
+                output.encoding.write(value, to: &text)
+            }
+            text.append(UInt8(ascii: "\n"))
+        }
+        return text
+    }
+}

@@ -1,0 +1,48 @@
+import ArgumentParser
+import FoundationEssentials
+import VikClient
+import VikCommandLine
+
+/// `vikdb touch`: gives a key a new TTL.
+struct TouchCommand: RemoteCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "touch", abstract: "Gives a key a new time to live, and keeps its value and version.",
+        discussion: """
+            The version makes sure that you extend your own key, and not one that someone else wrote after yours expired:
+
+              version=$(vikdb put claims/mail me -if-absent -ttl 30s)
+              vikdb touch claims/mail -ttl 30s -if-version "$version"
+
+            The exit status is 1 if the key does not exist, 2 if it has another version, and 5 if it belongs to a lease.
+            """)
+
+    @Argument(help: "The key to keep.")
+    var key: String
+
+    @Option(
+        name: .both("ttl"),
+        help: .time("Delete the key after this time from now, such as 30, 10m or 2h.", in: FlagValues.lifetimes),
+        transform: FlagValues.duration(FlagValues.lifetimes))
+    var ttl: Duration
+
+    @Option(
+        name: .both("if-version"), help: .value("number", "Fail unless the key has this version."),
+        transform: FlagValues.number(1...Int.max))
+    var version: Int?
+
+    @Flag(name: .both("any-version"), help: "Touch the key whoever wrote it.")
+    var isAnyVersion = false
+
+    @OptionGroup var keys: KeyFlags
+    @OptionGroup var cluster: ClusterFlags
+
+    func validate() throws {
+        guard (version == nil) == isAnyVersion else {
+            throw ValidationError("expected either -if-version or -any-version")
+        }
+    }
+
+    func run(_ db: VikClient) async throws {
+        try await db.touch(keys.key(key), expiresAfter: ttl, version: version.map(UInt64.init))
+    }
+}

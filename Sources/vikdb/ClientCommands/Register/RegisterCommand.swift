@@ -1,0 +1,98 @@
+import ArgumentParser
+import FoundationEssentials
+import Glibc
+import VikClient
+import VikCommandLine
+
+/// `vikdb register`: keeps a key for as long as it runs and a service is healthy.
+struct RegisterCommand: RemoteCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "register", abstract: "Keeps a service's key for as long as its health check passes.",
+        discussion: """
+              vikdb register services/web/1 10.0.0.7:80 -check 'curl -fsS http://10.0.0.7/health'
+
+            The key is attached to a lease, which is renewed every third of -ttl without a change that watchers see. \
+            The first write replaces any value. After that, the key is stored again only if it is missing.
+
+            An outage of the cluster neither ends the command nor removes the key, and is reported after -timeout. \
+            The command needs the rights read and write. If it is rejected before its first write, it exits with 5.
+
+            SIGTERM, SIGINT and SIGHUP revoke the lease, and end the command with status 0 within five seconds.
+            """)
+
+    private static let ttls: ClosedRange<Duration> = .seconds(5) ... .seconds(3_600)
+    private static let intervals: ClosedRange<Duration> = .seconds(1) ... .seconds(3_600)
+
+    @Argument(help: "The key to keep.")
+    var key: String
+
+    @Argument(help: "Its value, such as the address of a service.")
+    var value: String
+
+    @Option(
+        name: .both("ttl"),
+        help: .time("How soon the key expires if this machine fails.", in: RegisterCommand.ttls, default: "30s"),
+        transform: FlagValues.duration(RegisterCommand.ttls))
+    var ttl: Duration = .seconds(30)
+
+    @Option(
+        name: .both("check"),
+        help: .value(
+            "command",
+            "A command for sh, whose standard output is discarded. The key appears after one success, and goes after "
+                + "two failures in a row."))
+    var check: String?
+
+    @Option(
+        name: .both("every"),
+        help: .time(
+            "How often -check runs, and how soon its process group is killed.", in: RegisterCommand.intervals,
+            default: "5s"),
+        transform: FlagValues.duration(RegisterCommand.intervals))
+    var interval: Duration?
+
+    @OptionGroup var keys: KeyFlags
+    @OptionGroup var cluster: ClusterFlags
+
+    func validate() throws {
+        if interval != nil, check == nil { throw ValidationError("-every needs -check") }
+        // As after an unset variable. It would always succeed.
+        if check?.allSatisfy(\.isWhitespace) == true { throw ValidationError("-check is empty") }
+    }
+
+    func run(_ db: VikClient) async throws {
+        let key = try keys.key(key)
+        let registration = Registration(key: key, value: Data(value.utf8), ttl: ttl, db: db)
+        let check = try check.map { try ServiceCheck($0, interval: interval ?? .seconds(5)) }
+        let (signals, stop) = AsyncStream<Never>.makeStream()
+        try Signals.handle([SIGTERM, SIGINT, SIGHUP]) { _ in stop.finish() }
+        let work: Race.Work = {
+            guard let check else { return try await registration.maintain() }
+            try await Self.maintain(registration, of: key.vikBytes, while: check)
+        }
+        let result = await Task { try await Race.run(work) { for await _ in signals {} } }.result
+        await registration.stop()
+        try result.get()
+    }
+
+    /// Alternates between keeping and withdrawing the key. The checks run in a task of their own throughout, so they
+    /// and the requests never wait for each other.
+    private static func maintain(_ registration: Registration, of key: VikBytes, while check: ServiceCheck) async throws
+    {
+        if let cause = try await check.nextFailure() {
+            StandardError.warn("register", "the check failed (\(cause)), so \(key) is not registered yet")
+            try await check.waitForSuccess()
+        }
+        while true {
+            try await Race.run(registration.maintain) {
+                let cause = try await check.waitForTwoFailuresInARow()
+                StandardError.warn("register", "the check failed twice (\(cause)), so \(key) is withdrawn")
+            }
+            try await withThrowingTaskGroup(of: Void.self) { group in
+                group.addTask(operation: registration.withdraw)
+                defer { group.cancelAll() }
+                try await check.waitForSuccess()
+            }
+        }
+    }
+}

@@ -1,0 +1,63 @@
+import Glibc
+import VikPlatform
+import VikWire
+
+/// Where an installed node keeps its files.
+struct NodeLayout {
+    /// Absolute paths.
+    let directory: String
+    let dataDirectory: String
+
+    /// That of the systemd service.
+    static let system = NodeLayout(directory: "/etc/vikdb", dataDirectory: "/var/lib/vikdb")
+
+    /// Everything in one directory.
+    static func contained(in directory: String) -> NodeLayout {
+        let path = PosixFileSystem().canonicalPath(directory)
+        return NodeLayout(directory: path, dataDirectory: path + "/data")
+    }
+
+    var settings: String { directory + "/vikdb.conf" }
+    var certificate: String { directory + "/node.pem" }
+    var key: String { directory + "/node.key" }
+    var authority: String { directory + "/" + SetupFiles.authority }
+    var clusterSecret: String { directory + "/" + SetupFiles.clusterSecret }
+    var rootToken: String { directory + "/" + SetupFiles.rootToken }
+    /// Names the node and cluster whose data this is. The data can outlive the settings, as after a purge.
+    var dataOwner: String { dataDirectory + "/owner" }
+    var storeDirectories: [String] { [dataDirectory + "/wal", dataDirectory + "/sstables"] }
+
+    /// Whether a settings file can hold these paths.
+    var isRepresentable: Bool { !directory.contains { $0 == "\"" || $0.isNewline } }
+
+    /// The contents of the settings file.
+    ///
+    /// - Parameter isBehindNAT: whether the node's address belongs to a router that forwards its ports.
+    func settingsText(for bundle: NodeBundle, isBehindNAT: Bool) -> String {
+        // Several nodes on one machine differ only in their loopback addresses.
+        let isLoopback = HostList.isLoopback(bundle.address.host)
+        let api = try! HostPort(host: isLoopback ? bundle.address.host : "", port: bundle.apiPort, forListening: true)
+        var lines = [
+            "# Written by vikdb setup, which never changes it again. vikdb(1) describes all settings.",
+            "# After a change, restart the node.",
+            "",
+            "node-id = \(bundle.nodeName)",
+            "\(bundle.start.rawValue) = \(bundle.peers.map(\.description).joined(separator: ","))",
+            "addr = \(api)",
+            "replication-port = \(bundle.address.port)",
+        ]
+        if isBehindNAT || isLoopback { lines.append("advertise-replication = \(bundle.address)") }
+        lines += [
+            "data-dir = \(Self.value(dataDirectory))",
+            "",
+            "cluster-secret-file = \(Self.value(clusterSecret))",
+            "require-secure-peers = true",
+            "tls-cert-file = \(Self.value(certificate))",
+            "tls-key-file = \(Self.value(key))",
+            "root-token-file = \(Self.value(rootToken))",
+        ]
+        return lines.map { $0 + "\n" }.joined()
+    }
+
+    private static func value(_ path: String) -> String { path.shellQuoted == path ? path : "\"\(path)\"" }
+}

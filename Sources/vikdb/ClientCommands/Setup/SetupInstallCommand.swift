@@ -1,0 +1,117 @@
+import ArgumentParser
+import Glibc
+import NIOCore
+import VikCommandLine
+import VikNetwork
+import VikPlatform
+
+/// `vikdb setup install`: makes this machine the node that a bundle describes.
+struct SetupInstallCommand: Subcommand {
+    static let configuration = CommandConfiguration(
+        commandName: "install", abstract: "Installs a bundle on its machine, and starts the node.",
+        discussion: """
+            It writes the settings and credentials to /etc/vikdb, and enables and starts the service without waiting \
+            for the other nodes. If the bundle is damaged, or the machine has another node's settings or data, it \
+            changes nothing.
+
+            On an installed node it replaces only the certificate, its key and the CA's certificate, and never with \
+            older ones. The node uses them within ten seconds, without a restart.
+            """)
+
+    @Argument(
+        help: ArgumentHelp("The bundle, or \"-\" for standard input.", valueName: "file"), completion: .file(),
+        transform: FlagValues.file)
+    var file: String
+
+    @Option(
+        name: .both("into"),
+        help: .value("directory", "Install into this directory, for the current user, and start nothing."),
+        completion: .directory, transform: FlagValues.directory)
+    var into: String?
+
+    @Flag(
+        name: .both("behind-nat"),
+        help: "The bundle's address belongs to a router, which forwards both ports to this machine.")
+    var isBehindNAT: Bool = false
+
+    func execute() -> Int32 {
+        CommandFailure.report(as: "setup install") { () throws(CommandFailure) in
+            let bundle = try readBundle()
+            let layout = into.map(NodeLayout.contained) ?? .system
+            guard layout.isRepresentable else {
+                throw CommandFailure(
+                    "-into: the path must not contain quotes or line breaks", status: SetupStatus.usage)
+            }
+            let account = into == nil ? try ServiceAccount() : nil
+            let installation = try NodeInstallation(bundle, into: layout, for: account, isBehindNAT: isBehindNAT)
+            try installation.perform()
+            report(installation.kind, of: bundle, in: layout)
+            // A renewal starts nothing, because the node may have been stopped on purpose, with its disk unmounted.
+            let mayBeInterrupted = installation.kind == .unchanged && installation.hasNeverRun
+            guard installation.kind == .new || mayBeInterrupted else { return }
+            try start(layout)
+            // The bundle of an only member always starts a new cluster, which is open at first.
+            if !bundle.isSecured || bundle.start == .cluster { print(SetupInstructions.openClusterNotice) }
+        }
+    }
+
+    private func readBundle() throws(CommandFailure) -> NodeBundle {
+        if file == "-", isatty(STDIN_FILENO) == 1 {
+            throw CommandFailure(
+                "expected a bundle on standard input, as in - < node1.bundle", status: SetupStatus.usage)
+        }
+        let input: InputStream
+        do throws(CommandFailure) {
+            input = try InputStream(file)
+        } catch {
+            throw CommandFailure(error.sentence)
+        }
+        guard let contents = try input.whole(limit: NodeBundle.maxBytes) else {
+            throw CommandFailure("\(input.path): it is too large for a bundle")
+        }
+        do throws(NodeBundle.Defect) {
+            return try NodeBundle(parsing: Array(contents.readableBytesView))
+        } catch {
+            throw CommandFailure("\(input.path): \(error.reason)")
+        }
+    }
+
+    private func report(_ kind: NodeInstallation.Kind, of bundle: NodeBundle, in layout: NodeLayout) {
+        let end = CertificateValidity.date(bundle.certificate.validity.upperBound)
+        switch kind {
+        case .new: print("Installed \(bundle.nodeName) in \(LogText.escaped(layout.directory)).")
+        case .renewal: print("Renewed the certificate of \(bundle.nodeName) until \(end). No restart is needed.")
+        case .unchanged: print("\(bundle.nodeName) is installed already, with this certificate.")
+        }
+        if kind != .new, isBehindNAT {
+            StandardError.warn("setup install", "-behind-nat has no effect, because the settings are not changed")
+        }
+    }
+
+    private func start(_ layout: NodeLayout) throws(CommandFailure) {
+        let command = "    vikdb -config \(layout.settings.shellQuoted)"
+        guard into == nil else { return print("Start it with:\n\n\(command)\n") }
+        // The test that sd_booted(3) makes.
+        guard access("/run/systemd/system", F_OK) == 0 else {
+            return print("systemd is not running, so start the node yourself, as the user vikdb:\n\n\(command)\n")
+        }
+        try systemctl(["enable", "--quiet", "vikdb.service"])
+        // A first start lasts until the other nodes have started too.
+        try systemctl(["start", "--no-block", "vikdb.service"])
+        print("The service is enabled and starting; journalctl -u vikdb shows its log.")
+    }
+
+    private func systemctl(_ arguments: [String]) throws(CommandFailure) {
+        let words = ["systemctl"] + arguments
+        let launch = Launch(arguments: words.map { Array($0.utf8) })
+        var status: Int32 = 0
+        do throws(Launch.Failure) {
+            let process = try launch.start()
+            while waitpid(process, &status, 0) < 0, errno == EINTR {}
+        } catch {
+            throw CommandFailure(error.sentence(for: launch.arguments))
+        }
+        guard status != 0 else { return }
+        throw CommandFailure("\(words.joined(separator: " ")) failed; correct that, and install the bundle again")
+    }
+}

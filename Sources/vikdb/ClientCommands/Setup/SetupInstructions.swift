@@ -1,0 +1,67 @@
+import VikPlatform
+
+/// The next steps that `vikdb setup` prints. Indented lines can be copied into a shell or a firewall as they are.
+struct SetupInstructions {
+    let directory: SetupDirectory
+    let inventory: Inventory
+
+    static let openClusterNotice: String = "Until vikdb setup finish has run, the cluster is open to any client."
+
+    var nodeTable: String {
+        var table = TextTable(["NODE", "API", "REPLICATION", "HOSTS"])
+        for node in inventory.wanted {
+            table.append([node.name, node.endpoint, node.replicationAddress, node.hosts.joined(separator: ",")])
+        }
+        return table.text
+    }
+
+    /// Rules that suit every machine. A node that is being replaced keeps its access, because the others still need it.
+    var firewall: String {
+        let nodes = inventory.current
+        let apiPorts = Self.set(nodes.map { String($0.apiPort) })
+        let replicationPorts = Self.set(nodes.map { String($0.replicationPort) })
+        let hosts = nodes.map { $0.hosts[0] }
+        let sources: [(family: String, hosts: [String])] = [
+            ("ip", hosts.filter { !$0.contains(":") }), ("ip6", hosts.filter { $0.contains(":") }),
+        ]
+        var lines = [
+            "On every machine, open the API to clients and replication to the other nodes. For nftables' input chain:",
+            "", "    tcp dport \(apiPorts) accept",
+        ]
+        for source in sources where !source.hosts.isEmpty {
+            lines.append("    \(source.family) saddr \(Self.set(source.hosts)) tcp dport \(replicationPorts) accept")
+        }
+        if !hosts.allSatisfy({ HostList.isAddress($0) }) {
+            lines += ["", "Replace the names with addresses: at boot nftables cannot look them up, and loads no rule."]
+        }
+        return lines.joined(separator: "\n")
+    }
+
+    func installCommands(for nodes: [Inventory.Node]) -> String {
+        let commands = nodes.map { node in
+            let bundle = directory.bundlePath(of: node).shellQuoted
+            guard HostList.isLoopback(node.hosts[0]) else {
+                return "    ssh \(node.hosts[0]) sudo vikdb setup install - < \(bundle)"
+            }
+            return "    vikdb setup install \(bundle) -into \(directory.path(node.name).shellQuoted)"
+        }
+        return commands.joined(separator: "\n")
+    }
+
+    var finishCommand: String { "    vikdb setup finish \(directory.name.shellQuoted)" }
+
+    /// Nil if the number of nodes is a good one.
+    var sizeWarning: String? {
+        let count = inventory.wanted.count
+        if count == 1 { return "one node tolerates no failure. To name several machines, separate them by spaces" }
+        guard count.isMultiple(of: 2) else { return nil }
+        return "\(count) nodes tolerate no more failures than \(count - 1); use an odd number"
+    }
+
+    /// In the notation of nftables.
+    private static func set(_ elements: [String]) -> String {
+        var unique: [String] = []
+        for element in elements where !unique.contains(element) { unique.append(element) }
+        return unique.count == 1 ? unique[0] : "{ \(unique.joined(separator: ", ")) }"
+    }
+}

@@ -1,0 +1,77 @@
+@preconcurrency import Glibc
+import Logging
+import NIOCore
+import VikPlatform
+
+/// Writes lines to standard error. No thread ever waits for the reader. Each line is a single system call if the system
+/// accepts it whole, so lines of several processes do not mix.
+package enum StandardError {
+    private static let writer = LineWriter(descriptor: STDERR_FILENO) { lost in
+        let lines = lost == 1 ? "1 line was" : "\(lost) lines were"
+        return Journal.marked(
+            "\(WallClock.timestamp) warning \(lines) dropped because standard error was not read", as: .warning)
+    }
+
+    /// The maximum time to wait until the lines are read.
+    private static let drainLimit: TimeAmount = .seconds(1)
+
+    package static func write(line: String) {
+        writer.write(line: line)
+    }
+
+    /// Writes a line that has this priority in systemd's journal.
+    package static func write(line: String, level: Logger.Level) {
+        writer.write(line: Journal.marked(line, as: level))
+    }
+
+    /// Reports something that does not stop a command.
+    package static func warn(_ command: String, _ sentence: String) {
+        write(line: "vikdb \(command): \(LogText.escaped(sentence))", level: .warning)
+    }
+
+    /// Replaces the previous progress line, on a terminal only. An empty line removes it.
+    package static func writeProgress(_ line: String) {
+        guard isatty(STDERR_FILENO) == 1 else { return }
+        writer.write(text: "\r\u{1b}[K" + line)
+    }
+
+    /// Waits up to a second for all pending lines to be written.
+    package static func drain() {
+        writer.drain(atMost: drainLimit)
+    }
+
+    /// Ends the process with an error as its last line, which is lost if nobody reads it.
+    package static func end(_ line: String, status: Int32) -> Never {
+        writer.write(lastLine: Journal.marked(line, as: .error))
+        end(status: status)
+    }
+
+    /// Ends the process with an error of the program as a whole.
+    package static func reject(_ sentence: String, status: Int32) -> Never {
+        end("vikdb: \(sentence)", status: status)
+    }
+
+    /// Installs an exit handler that reports lost standard output, and changes a successful exit status to 74. This is
+    /// needed because `print` ignores write errors and the last lines are only flushed at exit. Call it once.
+    package static func answerForOutput() {
+        on_exit(
+            { status, _ in
+                let isWritten = fflush(stdout) == 0
+                let code = errno
+                guard !isWritten || ferror(stdout) != 0 else { return }
+                var output = pollfd(fd: STDOUT_FILENO, events: 0, revents: 0)
+                // A reader that closes the pipe early is not an error.
+                guard poll(&output, 1, 0) <= 0 || output.revents & Int16(POLLERR) == 0 else { return }
+                let why = isWritten ? "not all of it could be written" : errorText(code)
+                StandardError.write(line: "vikdb: standard output: \(why)")
+                StandardError.drain()
+                if status == EXIT_SUCCESS { _exit(EX_IOERR) }
+            }, nil)
+    }
+
+    /// Ends the process after waiting for its lines as ``drain()`` does.
+    package static func end(status: Int32) -> Never {
+        drain()
+        exit(status)
+    }
+}

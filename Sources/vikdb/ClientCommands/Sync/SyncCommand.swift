@@ -1,0 +1,94 @@
+import ArgumentParser
+import FoundationEssentials
+import Glibc
+import VikClient
+import VikCommandLine
+
+/// `vikdb sync`: makes the keys of a prefix match the files of a directory.
+struct SyncCommand: RemoteCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "sync", abstract: "Stores the files of a directory as keys, in one transaction.",
+        discussion: """
+              vikdb sync ./config config/ -delete
+
+            Each file becomes the key of the prefix and its relative path. Names that begin with a dot are skipped, \
+            and a link must lead to a regular file inside the directory. Only differences are written. The command \
+            prints each changed key, never a value, and then the vikdb undo that takes it back. It needs the rights \
+            read and write, and the undo also needs history.
+
+            A transaction holds 8 MiB and 64 changed keys, or 500 if the nodes have -max-txn-operations 1000. If \
+            someone else changes one of these keys meanwhile, nothing is written and the exit status is 2. Other keys \
+            are not guarded, so run pipelines that may overlap under vikdb lock.
+
+            Nothing is written either if a file cannot be read (exit status 74), or if there are no files, something \
+            is too large, or a file's key has a lease or a time to live (5).
+            """)
+
+    @Argument(help: "The directory to read.", completion: .directory, transform: FlagValues.directory)
+    var directory: String
+
+    @Argument(help: "The prefix of the keys, which must end with a slash.")
+    var prefix: String
+
+    @Flag(
+        name: .both("delete"),
+        help: "Delete keys without a file, except those with a lease, a time to live or a name that is skipped.")
+    var deletes: Bool = false
+
+    @Flag(name: .both("dry-run"), help: "Only list the changes, and exit with 2 if there are any. Needs only read.")
+    var isDryRun: Bool = false
+
+    @Flag(name: .both("trim"), help: "Drop one final LF or CRLF from each file.")
+    var trims: Bool = false
+
+    @Flag(
+        name: .both("partial"),
+        help: "Use several transactions, and leave alone keys that change meanwhile. If interrupted, run it again.")
+    var isPartial: Bool = false
+
+    @OptionGroup var format: JSONFlags
+    @OptionGroup var keys: KeyFlags
+    @OptionGroup var cluster: ClusterFlags
+
+    func run(_ db: VikClient) async throws {
+        let prefix = try keys.keyEncoding.bytes(of: prefix)
+        guard prefix.last == SyncPlanner.separator else {
+            throw CommandFailure(
+                "the prefix must end with a slash, as in config/, or it would include keys with similar names",
+                status: EX_USAGE)
+        }
+        let directory = try SyncDirectory(directory, trims: trims)
+        let plan = try await plan(from: directory, to: prefix, db)
+        let output = SyncOutput(
+            prefix: prefix, encoding: keys.keyEncoding, isJSON: format.isJSON, connection: cluster.shellArguments(db))
+        let writer = SyncWriter(db: db, directory: directory, prefix: prefix, output: output)
+        do {
+            if !plan.isEmpty { try await carryOut(plan, writer) }
+        } catch {
+            if CommandFailure(error).status == ClusterStatus.unknown { output.explainUnknownOutcome() }
+            try? output.summarize()
+            throw error
+        }
+        try output.summarize()
+    }
+
+    private func plan(from directory: SyncDirectory, to prefix: Data, _ db: VikClient) async throws -> [SyncChange] {
+        var planner = SyncPlanner(
+            prefix: prefix, files: try directory.files(prefixBytes: prefix.count), deletes: deletes)
+        var count = 0
+        for try await page in db.scan(prefix: prefix).snapshot().pages {
+            for entry in page { try planner.compare(entry, value: directory.value) }
+            count += page.count
+            StandardError.writeProgress("vikdb sync: compared \(UndoOutput.keys(count))")
+        }
+        return planner.plan()
+    }
+
+    private func carryOut(_ plan: [SyncChange], _ writer: SyncWriter) async throws {
+        if isDryRun {
+            try writer.output.list(plan)
+            throw CommandFailure("", status: ClusterStatus.conditionFailed)
+        }
+        if isPartial { try await writer.writeInParts(plan) } else { try await writer.writeAtomically(plan) }
+    }
+}

@@ -1,0 +1,118 @@
+import NIOCore
+import VikClientCommands
+
+/// Reads the keys of `vikdb import` from JSON lines, or from another store's document.
+struct ImportReader {
+    /// This many bytes that are not white space show the format. Any valid line has more, so the first line of a slow
+    /// stream is enough.
+    private static let bytesForFormat: Int = 16
+    /// The format is decided after this many bytes, even if most of them are white space.
+    private static let maxStartBytes: Int = 256
+
+    private let input: InputStream
+    /// Nil if the input is JSON lines.
+    private var document: DocumentSplitter?
+    private var lines = 0
+    /// Bytes that have been read but not yet parsed.
+    private var pending: ArraySlice<UInt8> = []
+    private var isAtEnd = false
+
+    init(_ input: InputStream) throws(CommandFailure) {
+        self.input = input
+        while !isAtEnd, !showsFormat { try readMore() }
+        let start = Array(pending.prefix(Self.maxStartBytes))
+        document = DocumentSplitter.Format(start: start).map(DocumentSplitter.init)
+    }
+
+    private var showsFormat: Bool {
+        if pending.count >= Self.maxStartBytes { return true }
+        let visibleBytes = pending.count { $0 > UInt8(ascii: " ") }
+        return visibleBytes >= Self.bytesForFormat
+    }
+
+    /// Whether the input says that it lacks keys.
+    var isPartial: Bool { document?.isPartial == true }
+
+    /// Parses the next line or object into `batch`.
+    ///
+    /// - Returns: false at the end of the input.
+    mutating func addNext(to batch: inout PairBatch) throws(CommandFailure) -> Bool {
+        let problem: String?
+        if let format = document?.format {
+            guard let object = try nextObject() else { return false }
+            problem = batch.append(object: object.span, isInArray: format == .array)
+        } else {
+            guard let line = try nextRecord() else { return false }
+            problem = batch.append(line: line.span)
+        }
+        if let problem { throw failure(problem) }
+        return true
+    }
+
+    private func failure(_ problem: String) -> CommandFailure {
+        CommandFailure("line \(document?.line ?? lines): \(problem)")
+    }
+
+    private mutating func readMore() throws(CommandFailure) {
+        let piece = try input.next()
+        isAtEnd = piece.readableBytes == 0
+        pending = (Array(pending) + piece.readableBytesView)[...]
+    }
+
+    /// The JSON text of the document's next key; nil at its end.
+    private mutating func nextObject() throws(CommandFailure) -> [UInt8]? {
+        while true {
+            do throws(DocumentSplitter.Failure) {
+                while let byte = pending.popFirst() {
+                    if let object = try document?.take(byte) { return object }
+                }
+                if isAtEnd {
+                    try document?.finish()
+                    return nil
+                }
+            } catch {
+                throw failure(error.sentence)
+            }
+            try readMore()
+        }
+    }
+
+    /// The next line, joined with those that continue one of its strings, as the output of `base64` does.
+    private mutating func nextRecord() throws(CommandFailure) -> [UInt8]? {
+        guard var record = try nextLine() else { return nil }
+        guard !record.suffix(2).contains(UInt8(ascii: "}")), record.contains(UInt8(ascii: "{")) else { return record }
+        var quotes = record.count { $0 == UInt8(ascii: "\"") }
+        while !quotes.isMultiple(of: 2), record.count <= DocumentSplitter.maxObjectBytes {
+            if pending.isEmpty, !isAtEnd { try readMore() }
+            // A record that was cut off is reported with its own line.
+            guard let first = pending.first, first != UInt8(ascii: "{"), let line = try nextLine() else { break }
+            record.append(UInt8(ascii: "\n"))
+            record += line
+            quotes += line.count { $0 == UInt8(ascii: "\"") }
+        }
+        return record
+    }
+
+    /// The next line without its newline; nil at the end of the input.
+    private mutating func nextLine() throws(CommandFailure) -> [UInt8]? {
+        lines += 1
+        while true {
+            if let end = pending.firstIndex(of: UInt8(ascii: "\n")) {
+                let line = Array(pending[..<end])
+                pending = pending[(end + 1)...]
+                return line
+            }
+            // A line that is too long may be many lines that end in carriage returns, which the batch reports.
+            let isTooLong = pending.count > DocumentSplitter.maxObjectBytes
+            if isTooLong, !pending.contains(UInt8(ascii: "\r")) {
+                throw CommandFailure("line \(lines) is too long, expected one key and value per line")
+            }
+            if isAtEnd || isTooLong {
+                let rest = Array(pending)
+                pending = []
+                return rest.isEmpty ? nil : rest
+            }
+            try readMore()
+        }
+    }
+}

@@ -1,0 +1,202 @@
+import Glibc
+import Logging
+import Synchronization
+import VikClientCommands
+import VikDB
+import VikPlatform
+import VikTransport
+import VikWire
+
+/// Runs a node until a signal or a failure stops it.
+enum NodeProgram {
+    /// Set once the flags are parsed.
+    private static let logFormat = Mutex(LogFormat.text)
+    /// Nil unless a service manager started the process.
+    private static let manager = ServiceManager()
+
+    /// - Parameters:
+    ///   - signals: blocked before the flags were read, so that an early SIGHUP does not kill the process.
+    ///   - notes: warnings to log about the configuration file and the environment.
+    static func run(_ flags: Flags, _ signals: TerminationSignals, notes: [String]) -> Never {
+        // After re-executing itself, the process would otherwise be called "exe".
+        nameThread("vikdb")
+        logFormat.withLock { $0 = flags.logging.logFormat }
+        let logger = Logger(
+            label: "vikdb",
+            factory: { _ in LineLogHandler(level: flags.logging.logLevel, format: flags.logging.logFormat) })
+        for note in notes { logger.warning("\(note)") }
+        manager?.starts()
+        let termination = Mutex(Termination())
+        let started: Node?
+        let reloading: Reloading
+        let hostCheck: CertificateHostCheck
+        do throws(StartError) {
+            let credentials = try flags.credentials()
+            for warning in credentials.warnings { logger.warning("\(warning)") }
+            hostCheck = CertificateHostCheck(flags.main, credentials.api, logger: logger)
+            reloading = Reloading(credentials.files, logger: logger) { [hostCheck] in hostCheck.fileReloaded($0) }
+            var settings = flags.settings(credentials)
+            settings.requireIdentityCheck(SelfRestart.membersToAsk)
+            let descriptors = DescriptorLimit.raised()
+            settings.gateway.maxConnections = try descriptors.connections(
+                wanted: flags.limits.maxConnections, httpThreads: settings.httpThreads, logger: logger)
+            settings.engine.maxOpenTables += descriptors.extraTables(
+                connections: settings.gateway.maxConnections, httpThreads: settings.httpThreads)
+            started = try start(settings, signals, reloading, logger) { members in
+                termination.withLock { termination in
+                    termination.membersToAsk = members
+                    // While the node is stopping nobody waits for signals, so one would kill the process.
+                    if !termination.isStopping { signals.end() }
+                }
+            }
+            if started != nil {
+                logger.notice(
+                    "opened the store",
+                    metadata: ["wal_path": "\(settings.logDirectory)", "sstable_dir": "\(settings.tableDirectory)"])
+            }
+        } catch {
+            if case .storage(let failure) = error { exitIfFailed(failure) }
+            reject("\(error)", status: error.exitStatus)
+        }
+        guard let node = started else { StandardError.end(status: EXIT_SUCCESS) }
+        announce(node, flags, logger)
+        hostCheck.nodeStarted(as: node.identity.member)
+        StandardError.drain()
+        manager?.serves { node.health }
+
+        node.onEnd { error in
+            guard let error else { return }
+            termination.withLock { termination in
+                termination.failure = error
+                if !termination.isStopping { signals.end() }
+            }
+        }
+        let signal = signals.wait {
+            reloading.ask()
+            node.api.auditLog?.reopen()
+        }
+        let membersToAsk = termination.withLock { termination in
+            termination.isStopping = true
+            return termination.membersToAsk
+        }
+        let isReplaced = membersToAsk != nil
+        exitIfFailed(termination.withLock { $0.failure })
+        if !isReplaced {
+            signals.restoreDefaults()
+            logger.notice("stopping", metadata: ["signal": "\(signal)"])
+        }
+        manager?.end(isForGood: !isReplaced)
+        let unfinished = node.stop()
+        exitIfFailed(termination.withLock { $0.failure })
+        guard unfinished.isEmpty else {
+            reject("stopped without waiting for \(unfinished.joined(separator: ", "))", status: EXIT_FAILURE)
+        }
+        if let membersToAsk { startAnew(asking: membersToAsk) }
+        logger.notice("stopped")
+        StandardError.end(status: EXIT_SUCCESS)
+    }
+
+    /// Re-executes the program with the same flags. A signal that arrives meanwhile stops the new program.
+    ///
+    /// Call this only after a complete stop: exec waits for threads blocked on disk I/O, and NIO's sockets would be
+    /// inherited.
+    private static func startAnew(asking members: [HostPort]) -> Never {
+        StandardError.drain()
+        SelfRestart.start(asking: members)
+        reject("cannot restart: \(errorText(errno))", status: EXIT_FAILURE)
+    }
+
+    /// Opens the stores and starts the node. Returns nil if a signal came while the node was waiting to join a cluster.
+    private static func start(
+        _ settings: NodeSettings, _ signals: TerminationSignals, _ reloading: Reloading, _ logger: Logger,
+        whenReplaced: @escaping @Sendable ([HostPort]) -> Void
+    ) throws(StartError) -> Node? {
+        let stores = try signals.endingWhile { () throws(StartError) in
+            try OpenedStores.open(settings, logger: logger)
+        }
+        let settings = stores.settingsToStart(settings)
+        let api = try signals.endingWhile { () throws(StartError) in try ClientAPI.bind(settings, logger: logger) }
+        var joined: JoinedMember?
+        if let request = try stores.joinRequest(settings) {
+            api.serve(WaitingNode(nodeName: request.nodeName), announcedAs: nil)
+            manager?.serves { (true, false, "waiting until the cluster knows this node") }
+            joined = join(settings, request, signals, logger) {
+                reloading.ask()
+                api.auditLog?.reopen()
+            }
+            if joined == nil { return nil }
+        }
+        let serving = OneTimeEvent()
+        return try signals.endingWhile(until: serving) { () throws(StartError) in
+            try Node.start(
+                settings, stores: stores, api: api, joined: joined, logger: logger, whenReplaced: whenReplaced,
+                beforeServing: { serving.signal() })
+        }
+    }
+
+    /// Asks the cluster for this node's member id until it gets one; returns nil if a signal comes first.
+    private static func join(
+        _ settings: NodeSettings, _ request: JoinRequest, _ signals: TerminationSignals, _ logger: Logger,
+        whenHungUp: () -> Void
+    ) -> JoinedMember? {
+        guard let replication = settings.replication, case .joining(let join) = replication.start else {
+            preconditionFailure("only a node with -join has a join request")
+        }
+        var options = TransportOptions(seed: .random(in: .min ... .max))
+        options.credentials = replication.credentials
+        let answer = Mutex<JoinedMember?>(nil)
+        let joining = Joining(join, request, options: options, logger: logger) { joined in
+            answer.withLock { $0 = joined }
+            signals.end()
+        }
+        let signal = signals.wait(whenHungUp: whenHungUp)
+        joining.stop()
+        // A signal that came at the same time as the reply is still pending, and stops the node once it has started.
+        let joined = answer.withLock { $0 }
+        if let joined {
+            logger.notice("the cluster knows this node", metadata: ["member": "\(joined.id)"])
+        } else {
+            logger.notice("stopped before the node was a member", metadata: ["signal": "\(signal)"])
+        }
+        return joined
+    }
+
+    private struct Termination {
+        var isStopping = false
+        /// Set if the node's member id turns out to be wrong: the members that know the right one.
+        var membersToAsk: [HostPort]?
+        var failure: StorageError?
+    }
+
+    /// Ends the process with the reason as its last line.
+    private static func reject(_ sentence: String, status: Int32) -> Never {
+        let format = logFormat.withLock(\.self)
+        if format == .json { StandardError.end(format.line("critical", sentence), status: status) }
+        StandardError.reject(sentence, status: status)
+    }
+
+    private static func exitIfFailed(_ failure: StorageError?) {
+        if let failure { reject(failure.withRemedy, status: EXIT_FAILURE) }
+    }
+
+    private static func announce(_ node: Node, _ flags: Flags, _ logger: Logger) {
+        let member = node.identity.member
+        if let address = member.address {
+            logger.notice(
+                "Cluster mode enabled", metadata: ["node_id": "\(member.nodeName)", "replication": "\(address)"])
+        }
+        logger.notice(
+            "API listening",
+            metadata: ["addr": "\(flags.main.addr)", "port": "\(node.api.port ?? flags.main.addr.port)"])
+    }
+
+}
+
+extension StartError {
+    fileprivate var exitStatus: Int32 {
+        switch self {
+        case .flags: EX_USAGE
+        case .storage, .full, .listen, .descriptors: EXIT_FAILURE
+        }
+    }
+}

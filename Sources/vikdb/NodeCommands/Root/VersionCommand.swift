@@ -1,0 +1,37 @@
+import ArgumentParser
+import VikClientCommands
+import VikCommandLine
+import VikRecovery
+import VikWire
+
+/// `vikdb version`: prints the formats and protocol versions that this build supports.
+struct VersionCommand: Subcommand {
+    static let configuration = CommandConfiguration(
+        commandName: "version",
+        abstract: "Prints the program, protocol and file format versions.",
+        discussion: """
+            A build reads every file format up to its own, and works with any build that shares one of its protocol \
+            versions. The cluster level is the protocol version that all members supported when it was last raised.
+            """)
+
+    @OptionGroup var format: JSONFlags
+
+    private static let nameColumns: Int = 10
+
+    func execute() -> Int32 {
+        let protocols = "\(Hello.oldestVersion)-\(Hello.currentVersion)"
+        let formats = StoreFormats.current
+        if format.isJSON {
+            let list = formats.map { "\"\($0.name)\":\($0.version)" }.joined(separator: ",")
+            print("{\"version\":\"\(Release.version)\",\"protocol\":\"\(protocols)\",\"formats\":{\(list)}}")
+        } else {
+            print("vikdb \(Release.version)")
+            print("protocol  \(protocols)")
+            for file in formats {
+                let padding = String(repeating: " ", count: Self.nameColumns - file.name.count)
+                print("\(file.name)\(padding)\(file.version)")
+            }
+        }
+        return 0
+    }
+}

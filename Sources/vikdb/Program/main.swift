@@ -1,0 +1,3 @@
+import VikNodeCommands
+
+Program.main()

@@ -1,0 +1,415 @@
+import NIOCore
+import VikStorage
+import VikTestSupport
+import VikWire
+
+/// A dictionary-based model of a cluster's state, derived only from its committed entries. The engine must match it.
+package struct ClusterModel {
+    package struct Lease: Equatable {
+        package let ttl: ClusterDuration
+        package var deadline: ClusterTime
+        /// The time under which the lease appears in the deadline list.
+        package var listed: ClusterTime
+        let owner: TokenID?
+        var etcdID: UInt64?
+    }
+
+    /// The newest configuration, which decides how leases get their ids.
+    package var configuration: Configuration?
+    private var leaseOffset: UInt64?
+    package var values: [[UInt8]: StoredValue] = [:]
+    /// What watchers see of the last transaction.
+    package private(set) var changes: [Change] = []
+    package private(set) var leases: [LeaseID: Lease] = [:]
+    /// The runs of idempotent transactions that the cluster remembers, oldest first.
+    package private(set) var runs: [Run] = []
+    /// Runs up to this index have been forgotten.
+    private var forgotten: LogIndex = 0
+    /// The same for the runs of each token that has any.
+    private var forgottenByOwner: [TokenID: LogIndex] = [:]
+    package private(set) var access = TokenModel()
+    /// The principal of the entry being applied.
+    private var principal: Principal?
+
+    package struct Run: Equatable {
+        let key: [UInt8]
+        let owner: TokenID?
+        let index: LogIndex
+        let time: ClusterTime
+        let end: ClusterTime
+        let checksum: UInt64
+        let digest: [UInt8]?
+        /// Nil for a lease command, or if the run comes from the cluster's initial data.
+        let transaction: Transaction?
+        let decision: Decision
+    }
+
+    /// How long each term's leader has served.
+    private(set) var served: [Term: ClusterDuration] = [:]
+    /// The number of internal (non-client) records in the engine, without those about its history.
+    package private(set) var records = 0
+    /// The clock's initial value, if the cluster started with existing data.
+    private var firstTime: ClusterTime = 0
+
+    package init() {}
+
+    /// The state of an engine.
+    package init(of engine: Engine) throws {
+        let reader = engine.snapshotReader()
+        var records = SnapshotRecords(of: reader.index)
+        var firstRuns: [TokenID?: [[UInt8]: IdempotencyRecord]] = [:]
+        while let chunk = try reader.next(targetBytes: 1 << 20) {
+            let outcome: Result<Void, SnapshotError> = chunk.withUnsafeReadableBytes { bytes in
+                Result { () throws(SnapshotError) in
+                    try records.forEach(in: bytes) { key, value in
+                        let name = InternalKey.userKey(key)
+                        guard key[0] == KeySpace.system.rawValue else {
+                            values[Array(name)] = StoredValue(key, value)
+                            return
+                        }
+                        self.records += 1
+                        switch ClusterRecord(key: name) {
+                        case .timeLabel, .labelRange, .labelRuns, .historyCutoffs, .archivedIndex: self.records -= 1
+                        case .clock: firstTime = ClusterClock(value)!.time
+                        case .lease(let id):
+                            let lease = LeaseRecord(value)!
+                            leases[id] = Lease(
+                                ttl: lease.ttl, deadline: lease.deadline,
+                                listed: lease.listedDeadline, owner: lease.owner, etcdID: lease.etcdID)
+                        case .leaseOffset: leaseOffset = LeaseRecord.offset(value)!
+                        case .configuration: configuration = try? Configuration(from: ByteBuffer(bytes: value))
+                        case .firstRun(let key): firstRuns[nil, default: [:]][key] = IdempotencyRecord(value)!
+                        case .ownedFirstRun(let owner, let key):
+                            firstRuns[owner, default: [:]][key] = IdempotencyRecord(value)!
+                        case .idempotencyShare(let owner): forgottenByOwner[owner] = IdempotencyShare(value)!.forgotten
+                        case .token(let name): access.tokens[name] = TokenModel.Holder(Token(name: name, value)!)
+                        case .tokenPolicy: access.mode = TokenPolicy(value)!.mode
+                        case .idempotencyKey(let index):
+                            let known = RememberedKey(value)!
+                            let run = firstRuns[known.owner]![known.key]!
+                            runs.append(
+                                Run(
+                                    key: known.key, owner: known.owner, index: index, time: known.time, end: known.end,
+                                    checksum: run.checksum, digest: run.digest,
+                                    transaction: nil, decision: run.decision))
+                        case .idempotencyMemory: forgotten = IdempotencyMemory(value)!.forgotten
+                        default: break
+                        }
+                    }
+                }
+            }
+            try outcome.get()
+        }
+    }
+
+    /// The time on the cluster's clock.
+    package var time: ClusterTime { served.values.reduce(firstTime, +) }
+
+    /// A key as a client sees it.
+    package func told(_ key: [UInt8]) -> StoredValue? {
+        values[key]?.relative(to: time)
+    }
+
+    // MARK: Entries
+
+    package mutating func apply(_ transaction: Transaction, at index: LogIndex) -> Decision {
+        changes = []
+        principal = transaction.principal
+        guard let key = transaction.idempotencyKey else { return decide(transaction, at: index) }
+        var transaction = transaction
+        transaction.idempotencyKey = nil
+        transaction.principal = nil
+        return once(key, transaction, at: index) { model in
+            var decision = model.decide(transaction, at: index)
+            if decision.deletions.count == 1, decision.deletions[0].next == nil,
+                let rest = key.fingerprint?.continuation, !rest.isEmpty
+            {
+                decision.deletions[0].next = rest
+            }
+            return decision
+        }
+    }
+
+    package mutating func apply(_ command: TokenCommand, at index: LogIndex) -> TokenOutcome {
+        access.apply(command, at: index)
+    }
+
+    /// - Returns: the entry's result; and the command's outcome and deleted keys, unless it did not run.
+    package mutating func apply(
+        lease payload: ByteBuffer, at index: LogIndex
+    ) throws -> (result: CommandResult, outcome: LeaseOutcome?, ended: [[UInt8]]) {
+        var rest = payload
+        let command = try LeaseCommand(from: payload)
+        let prefixes = try LeaseCommand.removePrefixes(from: &rest)
+        principal = prefixes.principal
+        guard let key = prefixes.key else {
+            let (outcome, ended) = apply(command, at: index)
+            return (.leased(outcome), outcome, ended)
+        }
+        var run: (outcome: LeaseOutcome, ended: [[UInt8]])?
+        let decision = once(key, at: index) { model in
+            run = model.apply(command, at: index)
+            return Decision(run!.outcome)
+        }
+        return (.decided(decision, []), run?.outcome, run?.ended ?? [])
+    }
+
+    /// Whether the principal is kept from a lease.
+    private func isForbidden(_ id: LeaseID, evenIfOwnerless: Bool = false) -> Bool {
+        guard let principal, principal.isEnforced, !principal.isAdmin, let lease = leases[id] else { return false }
+        return lease.owner.map { $0 != principal.token } ?? evenIfOwnerless
+    }
+
+    private mutating func forget(_ old: [Run]) {
+        runs.removeAll { run in old.contains { $0.index == run.index } }
+        for run in old {
+            guard let owner = run.owner else { continue }
+            forgottenByOwner[owner] = runs.contains { $0.owner == owner } ? run.index : nil
+        }
+    }
+
+    /// Runs a write with an idempotency key.
+    private mutating func once(
+        _ key: IdempotencyKey, _ transaction: Transaction? = nil, at index: LogIndex,
+        _ write: (inout ClusterModel) -> Decision
+    ) -> Decision {
+        let same = runs.filter { $0.key == key.bytes }
+        if let first = same.first(where: { $0.owner == principal?.token }) ?? same.first(where: { $0.owner == nil }) {
+            var decision = first.decision
+            decision.firstRun = first.index
+            if let digest = first.digest, let other = key.fingerprint?.digest {
+                decision.isExactReplay = true
+                return digest == other ? decision : Decision(.keyReused)
+            }
+            return first.checksum == key.checksum ? decision : Decision(.keyReused)
+        }
+        let forgottenOwn = principal.flatMap { forgottenByOwner[$0.token] } ?? 0
+        guard key.since == 0 || key.since >= max(forgotten, forgottenOwn) else { return Decision(.keyForgotten) }
+        let owner = principal?.isEnforced == true ? principal?.token : nil
+        let own = owner == nil ? runs : runs.filter { $0.owner == owner }
+        let share = owner == nil ? 0 : max(1, Int(key.memory.maxKeys) / max(1, access.tokens.count))
+        if runs.count >= key.memory.maxKeys, own.count >= share {
+            let isOld = { [time] (run: Run) in run.time + key.memory.minAge < time }
+            let isLargest = owner != nil && own.count > key.memory.maxKeys / 2
+            if let owner, case let old = own.prefix(2).prefix(while: isOld), let last = old.last {
+                forget(Array(old))
+                forgottenByOwner[owner] = last.index
+            } else {
+                let old = runs.prefix(2).prefix { isOld($0) && (!isLargest || $0.owner == nil) }
+                guard let last = old.last else { return Decision(.tooManyKeys) }
+                forget(Array(old))
+                forgotten = last.index
+            }
+        }
+        let decision = write(&self)
+        runs.append(
+            Run(
+                key: key.bytes, owner: owner, index: index, time: time, end: time + key.memory.maxAge,
+                checksum: key.checksum, digest: key.fingerprint?.digest, transaction: transaction,
+                decision: decision.withoutKeys))
+        return decision
+    }
+
+    private mutating func decide(_ transaction: Transaction, at index: LogIndex) -> Decision {
+        let failed = transaction.conditions.flatMap { $0.ofEachKey(in: values) }.first { !$0.holds(in: values) }
+        var decision = Decision(failed == nil ? .then : .otherwise)
+        if let failed {
+            let stored = values[failed.key]
+            decision.found = stored?.version ?? 0
+            decision.lease = stored?.expiration?.lease ?? 0
+            if case .counter = failed.test, let stored, stored.number == nil {
+                return Decision(.notANumber, found: stored.version)
+            }
+        }
+        var changed = values
+        var changes = [Change]()
+        func store(_ key: [UInt8], _ value: StoredValue?) {
+            changed[key] = value
+            let bytes = value.map { ByteBuffer(bytes: $0.bytes) }
+            let metadata = value?.relative(to: time).metadata
+            changes.append(Change(key: ByteBuffer(bytes: key), value: bytes, metadata: metadata))
+        }
+        for operation in failed == nil ? transaction.then : transaction.otherwise {
+            switch operation {
+            case .put(let key, let value, _) where transaction.isBlind:
+                store(key, StoredValue(bytes: value, version: index))
+            case .put(let key, let value, let lifetime):
+                let before = changed[key]
+                let expiration: Expiration?
+                switch lifetime {
+                case .unlimited: expiration = nil
+                case .limited(let ttl): expiration = .at(time + ttl)
+                case .kept: expiration = before?.expiration
+                case .leased(let lease):
+                    guard leases[lease] != nil else {
+                        return Decision(.leaseOver, found: decision.found, lease: lease)
+                    }
+                    if isForbidden(lease) { return Decision(.leaseForbidden, found: decision.found, lease: lease) }
+                    expiration = .withLease(leases[lease]?.etcdID ?? lease.rawValue)
+                }
+                store(
+                    key,
+                    StoredValue(
+                        bytes: value, version: index, created: before.map(\.created) ?? index,
+                        writes: before.map { $0.writes + 1 } ?? 1, expiration: expiration))
+            case .increment(let key, let amount, let ttl):
+                let expiration = ttl.map { Expiration.at(time + $0) }
+                var value =
+                    changed[key]
+                    ?? StoredValue(bytes: [0x30], version: 0, created: index, writes: 0, expiration: expiration)
+                guard let number = value.number else {
+                    return Decision(.notANumber, found: value.version)
+                }
+                guard let sum = Int64(exactly: Int128(number) + Int128(amount)) else {
+                    return Decision(.overflow, found: value.version)
+                }
+                value.bytes = Array("\(sum)".utf8)
+                value.version = index
+                value.writes += 1
+                store(key, value)
+                decision.numbers.append(sum)
+            case .touch(let key, let ttl, let version):
+                guard let value = changed[key] else { return Decision(.keyMissing) }
+                if let version, version != value.version { return Decision(.versionDiffers, found: value.version) }
+                if let lease = value.expiration?.lease {
+                    return Decision(.keyLeased, found: value.version, lease: lease)
+                }
+                changed[key]?.expiration = .at(time + ttl)
+            case .delete(let key): store(key, nil)
+            case .deleteRange(let start, let end, let limit):
+                let found = changed.keys.filter {
+                    !$0.lexicographicallyPrecedes(start) && (end.isEmpty || $0.lexicographicallyPrecedes(end))
+                }.sorted { $0.lexicographicallyPrecedes($1) }
+                let deleted = Array(found.prefix(limit ?? .max))
+                for key in deleted { store(key, nil) }
+                decision.deletions.append(
+                    Decision.Deletion(keys: deleted, next: found.count > deleted.count ? found[deleted.count] : nil))
+            }
+        }
+        guard decision.deletions.reduce(0, { $0 + $1.keys.count }) <= 1_000 else {
+            return Decision(.rejected, found: decision.found)
+        }
+        values = changed
+        self.changes = changes
+        return decision
+    }
+
+    /// - Returns: the keys that expired, and the keys whose lease expired.
+    package mutating func apply(_ clock: ClockEntry, in term: Term) -> (expired: [[UInt8]], leased: [[UInt8]]) {
+        served[term] = max(served[term] ?? .zero, clock.served)
+        var expired: [[UInt8]] = []
+        var leased: [[UInt8]] = []
+        for deadline in clock.due where deadline.time < time && expired.count + leased.count < 1_000 {
+            switch deadline.subject {
+            case .key(let key) where values[key]?.expiration == .at(deadline.time):
+                values[key] = nil
+                expired.append(key)
+            case .lease(let id) where leases[id]?.listed == deadline.time:
+                if leases[id]!.deadline >= time { leases[id]!.listed = leases[id]!.deadline } else { leased += end(id) }
+            case .idempotencyKeys:
+                let old = runs.prefix(1_000).prefix { $0.end < time }
+                forgotten = old.last?.index ?? forgotten
+                forget(Array(old))
+            case .key, .lease: break
+            }
+        }
+        return (expired, leased)
+    }
+
+    /// - Returns: the outcome, and the keys that were deleted.
+    private mutating func apply(_ command: LeaseCommand, at index: LogIndex) -> (
+        outcome: LeaseOutcome, ended: [[UInt8]]
+    ) {
+        func lease(_ ttl: ClusterDuration, etcdID: UInt64? = nil) -> Lease {
+            Lease(
+                ttl: ttl, deadline: time + ttl, listed: time + ttl,
+                owner: principal?.token, etcdID: etcdID)
+        }
+        switch command {
+        case .grant(let ttl):
+            if let configuration, configuration.level >= .leaseIDs {
+                var offset = leaseOffset ?? LeaseID.firstOffset(in: configuration.clusterID)
+                while leases[LeaseID(grantedAt: index, offset: offset)] != nil {
+                    offset = LeaseID.offset(after: offset, at: index)
+                }
+                leaseOffset = offset
+            }
+            let granted = lease(ttl)
+            leases[LeaseID(grantedAt: index, offset: leaseOffset ?? 0)] = granted
+            return (.granted(id: leaseOffset.map { LeaseID(grantedAt: index, offset: $0) }), [])
+        case .grantChosen(let etcdID, let ttl):
+            let id = LeaseID(etcdID: etcdID)
+            let granted = lease(ttl, etcdID: etcdID)
+            guard leases[id] == nil else { return (.exists, []) }
+            leases[id] = granted
+            return (.granted(id: id), [])
+        case .renew(let ids):
+            if let other = ids.first(where: { isForbidden($0) }) { return (.forbidden(other), []) }
+            let known = ids.filter { leases[$0] != nil }
+            for id in known { leases[id]!.deadline = time + leases[id]!.ttl }
+            let shortest = known.map { leases[$0]!.ttl }.min()
+            return (.renewed(shortestTTL: shortest ?? .zero, gone: ids.filter { leases[$0] == nil }), [])
+        case .end(let id):
+            guard leases[id] != nil else { return (.ended(keys: nil), []) }
+            if isForbidden(id, evenIfOwnerless: true) { return (.forbidden(id), []) }
+            let ended = end(id)
+            return (.ended(keys: ended.count), ended)
+        }
+    }
+
+    private mutating func end(_ id: LeaseID) -> [[UInt8]] {
+        leases[id] = nil
+        let keys = values.filter { $0.value.expiration?.lease == id }.keys.sorted { $0.lexicographicallyPrecedes($1) }
+        for key in keys { values[key] = nil }
+        return keys
+    }
+}
+
+extension StoredValue {
+    var number: Int64? {
+        let text = String(decoding: bytes, as: UTF8.self)
+        return text.utf8.count <= 20 && !text.hasPrefix("+") ? Int64(text) : nil
+    }
+}
+
+extension Transaction.Condition {
+    /// The same test of single keys. The empty key, which never exists, stands for an empty range.
+    fileprivate func ofEachKey(in values: [[UInt8]: StoredValue]) -> [Self] {
+        guard let end else { return [self] }
+        let keys = values.keys.filter {
+            !$0.lexicographicallyPrecedes(key) && (end.isEmpty || $0.lexicographicallyPrecedes(end))
+        }
+        return (keys.isEmpty ? [[]] : keys.sorted { $0.lexicographicallyPrecedes($1) }).map { Self(key: $0, test) }
+    }
+
+    fileprivate func holds(in values: [[UInt8]: StoredValue]) -> Bool {
+        let stored = values[key]
+        switch test {
+        case .counter(let comparison, let operand):
+            guard let number = stored == nil ? 0 : stored?.number else { return false }
+            return [.equal: number == operand, .notEqual: number != operand, .less: number < operand][comparison]
+                ?? (number > operand)
+        case .value(let comparison, let operand):
+            guard let bytes = stored?.bytes else { return false }
+            return switch comparison {
+            case .equal: bytes == operand
+            case .notEqual: bytes != operand
+            case .less: bytes.lexicographicallyPrecedes(operand)
+            case .greater: operand.lexicographicallyPrecedes(bytes)
+            }
+        case .number(let number, let comparison, let operands):
+            let found =
+                switch number {
+                case .version: stored?.version.rawValue ?? 0
+                case .created: stored?.created.rawValue ?? 0
+                case .writes: stored?.writes ?? 0
+                }
+            return switch comparison {
+            case .equal: operands.contains(found)
+            case .notEqual: operands.allSatisfy { $0 != found }
+            case .less: operands.allSatisfy { found < $0 }
+            case .greater: operands.allSatisfy { found > $0 }
+            }
+        }
+    }
+}

@@ -8,7 +8,7 @@ import VikTestSupport
 /// Runs an independent simulation for each of many seeds. `VIK_SEED=n` replays one with its trace, and
 /// `VIK_HISTORY=path` then saves its client history; `VIK_SIM_SEEDS=n` runs n seeds, and a fifth as many
 /// whose clients speak HTTP, and an eighth as many that check availability. `make simulation-check` runs 400.
-@Suite(.serialized) struct RandomSeedsTests {
+@Suite(.serialized, .needsReleaseBuild) struct RandomSeedsTests {
     private static let sampleSize: UInt64 = 12
     /// With fewer seeds, some of the rare events that the simulator counts may never occur.
     private static let seedsForFullCoverage: UInt64 = 220
@@ -59,17 +59,9 @@ import VikTestSupport
         }
         print("\(count) seeds covered:\n\(coverage.report)")
         if count >= Self.seedsForFullCoverage {
-            #expect(coverage.missing.isEmpty, "never happened: \(coverage.missing.map(\.rawValue))")
+            let missing = coverage.missing.filter { !RareEventScenarioTests.events.contains($0) }
+            #expect(missing.isEmpty, "never happened: \(missing.map(\.rawValue))")
         }
-    }
-
-    /// Few seeds make expiry fall behind. If a change to the simulator ends that for this one, choose another whose
-    /// `HTTPProfile` limits the records per entry.
-    @Test(.ownThreads) func promisesHoldWhileExpiryIsBehind() {
-        let seed = 25 | Simulation.httpSeeds
-        let simulation = Simulation.run(seed: seed)
-        if let violation = simulation.violation { report(seed, violation) }
-        #expect(simulation.coverage[.throttledWrites] > 0, "the seed has no backlog of expiry")
     }
 
     @Test(arguments: repeatedSeeds)

@@ -32,6 +32,13 @@ extension Simulation {
         return simulation
     }
 
+    /// Runs a scenario with all the clients and checks of a seed whose clients speak HTTP.
+    package static func run(_ scenario: HTTPScenario, seed: UInt64) -> Simulation {
+        let simulation = Simulation(SimulationProfile(httpSeed: seed, scenario: scenario))
+        if let http = simulation.profile.http { HTTPWorkload(http, in: simulation).run() }
+        return simulation
+    }
+
     private func runAll() {
         startAll()
         startClients()

@@ -36,6 +36,14 @@ extension Simulation {
         for receiver in receivers { network.cutAppends(from: sender, to: receiver) }
     }
 
+    /// How many different chunks of snapshots have been sent.
+    package var sentChunkCount: Int { chunksSent.count }
+
+    /// Breaks the connections on which a node sends snapshots, and loses the chunks that are under way.
+    package func cutSnapshots(from sender: Int) {
+        if let process = nodes[sender].process { cutSnapshotLinks(of: process) }
+    }
+
     /// Waits for a leader that is not in `others` and has committed an entry in its own term.
     package func awaitLeader(otherThan others: [Int] = [], within time: UInt64 = 5_000_000) -> Int? {
         run(within: time) { servingLeader(otherThan: others) != nil }

@@ -87,7 +87,7 @@ final class EtcdWatcher {
         let oldest = max(process.log.base.index, process.engine.installedIndex, process.engine.cutoffs.forgotten)
         let hasMetadata = workload.profile.firstLevel >= .counters
         let needsHistory = watches.contains(where: \.wantsPrevious)
-        return oldest <= revision && hasMetadata && !needsHistory && !workload.profile.fillsDisks
+        return oldest <= revision && hasMetadata && !needsHistory && workload.profile.fullDiskChance == 0
     }
 
     private func fail(_ id: Int, _ message: String) {

@@ -18,10 +18,25 @@ struct HTTPProfile: Sendable {
     /// The level at which the cluster starts, and whether the operator lets it rise during the run.
     var firstLevel = Level.newest
     var raisesLevel = false
-    /// Whether the disks are filled to their reserve for a while.
-    var fillsDisks = false
+    /// The chance, in percent, that a disk is filled to its reserve for a while.
+    var fullDiskChance = 0
     /// Whether the clients are those of ``TokenWorkload``.
     var usesTokens = false
+}
+
+/// A run through the gateway that reaches a rare state with every seed, because no fault gets in its way.
+package enum HTTPScenario: Sendable {
+    /// Keys fall due faster than the leader expires them.
+    case expiryBacklog
+    /// Every disk fills up.
+    case fullDisks
+
+    fileprivate var clients: HTTPProfile {
+        switch self {
+        case .expiryBacklog: HTTPProfile(bulkKeys: 3_000, isTimely: true)
+        case .fullDisks: HTTPProfile(fullDiskChance: 100)
+        }
+    }
 }
 
 extension NodeOptions {
@@ -36,7 +51,7 @@ extension NodeOptions {
 
 extension SimulationProfile {
     /// The profile for a seed whose clients speak HTTP.
-    init(httpSeed seed: UInt64) {
+    init(httpSeed seed: UInt64, scenario: HTTPScenario? = nil) {
         var random = SplitMix64(seed: seed ^ 0x6a7e_3a7e)
         self.init(seed: seed, nodeCount: [3, 3, 3, 3, 5, 1].randomElement(using: &random)!)
         func chance(_ percent: Int) -> Bool { Int.random(in: 0..<100, using: &random) < percent }
@@ -46,7 +61,7 @@ extension SimulationProfile {
         faultyTime = .random(in: 5_000_000...9_000_000, using: &random)
         pauseTime = 100_000...3_000_000
         faultPause = 400_000...1_500_000
-        http.isTimely = chance(65)
+        http.isTimely = scenario?.clients.isTimely ?? chance(65)
         if http.isTimely {
             faults = pick([.handOver], [.pause], [.crash, .stop, .pause, .handOver], [])
             if faults == [.handOver] { faultPause = 300_000...700_000 }
@@ -61,7 +76,7 @@ extension SimulationProfile {
             lossChance = pick(0, 0, 30)
             duplicationChance = pick(0, 20)
             delay = pick(50...400, 500...5_000)
-            http.fillsDisks = chance(30)
+            http.fullDiskChance = chance(30) ? 80 : 0
         }
         usesCodec = chance(50)
         if chance(25) {
@@ -96,6 +111,10 @@ extension SimulationProfile {
             http.usesTokens = true
             http.firstLevel = .newest
         }
+        if let scenario {
+            faults = []
+            http = scenario.clients
+        }
         http.gateway.adminAccess = .everyone
         for number in 1...nodeCount { http.gateway.browserRules.addHost(of: "node\(number):8080") }
         http.gateway.maxConnections = 600
@@ -113,8 +132,9 @@ extension SimulationProfile {
         nodeOptions.pinTimeout = 500
         nodeOptions.sweepInterval = 100
         nodeOptions.maxRecordsPerEntry = http.bulkKeys > 1_000 ? pick(8, 8, 1_000) : pick(20, 1_000)
-        // Expiry must fall behind in some of the seeds that CI runs.
+        // A backlog of expiry must also meet faults, in some of the seeds that CI runs.
         if seed % 20 == 1 { nodeOptions.maxRecordsPerEntry = 8 }
+        if scenario == .expiryBacklog { nodeOptions.maxRecordsPerEntry = 2 }
         nodeOptions.maxApplyEntries = 64
         nodeOptions.minFreeBytes = pick(256 << 10, 1 << 20)
         engineOptions.space = SpaceBudget(reserve: nodeOptions.minFreeBytes)

@@ -172,7 +172,7 @@ final class HTTPWatcher {
     private func checkIsGone(at process: SimulatedProcess) {
         simulation.coverage[.goneWatches] += 1
         // A full disk costs the effects of large deletes.
-        if !workload.profile.fillsDisks,
+        if workload.profile.fullDiskChance == 0,
             max(process.log.base.index, process.engine.installedIndex, process.engine.cutoffs.forgotten) <= position
         {
             simulation.fail("\(process.node.nodeName) calls entry \(position + 1) gone, but has it")

@@ -57,7 +57,9 @@ final class HTTPWorkload {
         simulation.schedule(after: pick(0, 1_000_000)) { for watcher in watchers { watcher.connect() } }
         if profile.isTimely { timeliness.start() }
         if profile.raisesLevel { simulation.schedule(after: draw(0...2_000_000)) { [unowned self] in raiseLevel() } }
-        if profile.fillsDisks { simulation.schedule(after: draw(0...4_000_000)) { [unowned self] in fillDisks() } }
+        if profile.fullDiskChance > 0 {
+            simulation.schedule(after: draw(0...4_000_000)) { [unowned self] in fillDisks() }
+        }
         simulation.startFaults()
         simulation.run(for: simulation.profile.faultyTime)
 
@@ -222,7 +224,9 @@ final class HTTPWorkload {
 
     private func fillDisks() {
         let reserve = Int(simulation.profile.nodeOptions.minFreeBytes)
-        for node in simulation.nodes where chance(80) { node.disk.capacity = node.disk.usedBytes + reserve }
+        for node in simulation.nodes where chance(profile.fullDiskChance) {
+            node.disk.capacity = node.disk.usedBytes + reserve
+        }
     }
 
     // MARK: The calm phase

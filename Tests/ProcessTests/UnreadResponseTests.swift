@@ -4,7 +4,7 @@ import VikTestSupport
 extension ProcessTests {
     @Suite struct UnreadResponseTests {
         /// Hundreds of clients request large responses and never read them. The event loop still serves other clients.
-        @Test func unreadLargeResponsesDoNotBlockOtherClients() throws {
+        @Test(.tags(.realTime)) func unreadLargeResponsesDoNotBlockOtherClients() throws {
             let node = try SingleNode()
             defer { extendLifetime(node) }
             let port = node.process.apiPort
@@ -17,15 +17,15 @@ extension ProcessTests {
             defer { extendLifetime(greedy) }
             let page = "GET /kv/range?limit=10000 HTTP/1.1\r\nHost: x\r\n\r\n"
             for client in greedy { client.send(String(repeating: page, count: 20)) }
-            // The node's CPU time counts the work that went ahead of a probe, however busy the machine is.
             let process = try #require(node.process.processID)
             var slowest = 0.0
             for _ in 0..<20 {
-                let start = processorSeconds(of: process)
-                #expect(TestClient(port: port).request("GET", "/livez")?.status == 200)
-                slowest = max(slowest, processorSeconds(of: process) - start)
+                let seconds = secondsWithoutCPUWait(of: process) {
+                    #expect(TestClient(port: port).request("GET", "/livez")?.status == 200)
+                }
+                slowest = max(slowest, seconds)
             }
-            print("slowest probe: \(milliseconds(slowest)) ms of CPU time")
+            print("slowest probe: \(milliseconds(slowest)) ms")
             #expect(slowest < 5)
         }
     }

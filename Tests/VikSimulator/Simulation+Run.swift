@@ -1,3 +1,4 @@
+import VikGateway
 import VikNode
 import VikService
 import VikServiceTestSupport
@@ -32,10 +33,15 @@ extension Simulation {
         return simulation
     }
 
-    /// Runs a scenario with all the clients and checks of a seed whose clients speak HTTP.
-    package static func run(_ scenario: HTTPScenario, seed: UInt64) -> Simulation {
-        let simulation = Simulation(SimulationProfile(httpSeed: seed, scenario: scenario))
-        if let http = simulation.profile.http { HTTPWorkload(http, in: simulation).run() }
+    /// Runs a few clients that speak HTTP, with all their checks, while the only fault is that every disk fills up.
+    package static func runWithFullDisks(seed: UInt64) -> Simulation {
+        var profile = SimulationProfile(httpSeed: seed)
+        let http = HTTPProfile(gateway: profile.http?.gateway ?? GatewayOptions(), fullDiskChance: 100)
+        profile.http = http
+        profile.faults = []
+        profile.nodeOptions.heldLevel = http.firstLevel
+        let simulation = Simulation(profile)
+        HTTPWorkload(http, in: simulation).run()
         return simulation
     }
 

@@ -24,21 +24,6 @@ struct HTTPProfile: Sendable {
     var usesTokens = false
 }
 
-/// A run through the gateway that reaches a rare state with every seed, because no fault gets in its way.
-package enum HTTPScenario: Sendable {
-    /// Keys fall due faster than the leader expires them.
-    case expiryBacklog
-    /// Every disk fills up.
-    case fullDisks
-
-    fileprivate var clients: HTTPProfile {
-        switch self {
-        case .expiryBacklog: HTTPProfile(bulkKeys: 3_000, isTimely: true)
-        case .fullDisks: HTTPProfile(fullDiskChance: 100)
-        }
-    }
-}
-
 extension NodeOptions {
     /// Keeps no flushed entries, so that a watcher's position is gone at this node although others have it.
     var withoutHistory: NodeOptions {
@@ -51,7 +36,7 @@ extension NodeOptions {
 
 extension SimulationProfile {
     /// The profile for a seed whose clients speak HTTP.
-    init(httpSeed seed: UInt64, scenario: HTTPScenario? = nil) {
+    init(httpSeed seed: UInt64) {
         var random = SplitMix64(seed: seed ^ 0x6a7e_3a7e)
         self.init(seed: seed, nodeCount: [3, 3, 3, 3, 5, 1].randomElement(using: &random)!)
         func chance(_ percent: Int) -> Bool { Int.random(in: 0..<100, using: &random) < percent }
@@ -61,7 +46,7 @@ extension SimulationProfile {
         faultyTime = .random(in: 5_000_000...9_000_000, using: &random)
         pauseTime = 100_000...3_000_000
         faultPause = 400_000...1_500_000
-        http.isTimely = scenario?.clients.isTimely ?? chance(65)
+        http.isTimely = chance(65)
         if http.isTimely {
             faults = pick([.handOver], [.pause], [.crash, .stop, .pause, .handOver], [])
             if faults == [.handOver] { faultPause = 300_000...700_000 }
@@ -111,10 +96,6 @@ extension SimulationProfile {
             http.usesTokens = true
             http.firstLevel = .newest
         }
-        if let scenario {
-            faults = []
-            http = scenario.clients
-        }
         http.gateway.adminAccess = .everyone
         for number in 1...nodeCount { http.gateway.browserRules.addHost(of: "node\(number):8080") }
         http.gateway.maxConnections = 600
@@ -134,7 +115,6 @@ extension SimulationProfile {
         nodeOptions.maxRecordsPerEntry = http.bulkKeys > 1_000 ? pick(8, 8, 1_000) : pick(20, 1_000)
         // A backlog of expiry must also meet faults, in some of the seeds that CI runs.
         if seed % 20 == 1 { nodeOptions.maxRecordsPerEntry = 8 }
-        if scenario == .expiryBacklog { nodeOptions.maxRecordsPerEntry = 2 }
         nodeOptions.maxApplyEntries = 64
         nodeOptions.minFreeBytes = pick(256 << 10, 1 << 20)
         engineOptions.space = SpaceBudget(reserve: nodeOptions.minFreeBytes)

@@ -58,7 +58,9 @@ package struct SourceTree {
 
     /// All violations of the rules for layers, files, names and documents.
     package func findings() -> [Finding] {
-        let vikDB = sources.filter { $0.folders.starts(with: ["Sources", "VikDB"]) }
+        // A case-insensitive disk puts the folders of `Sources/vikdb` beside the layers.
+        let program: Set<String> = ["Program", "ClientCommands", "NodeCommands"]
+        let vikDB = sources.filter { $0.folders.starts(with: ["Sources", "VikDB"]) && !program.contains($0.layer) }
         let findings =
             LayerRules.vikDB.findings(in: vikDB) + CircleRules.vikDB.findings(in: vikDB)
             + NameRules.repository.findings(in: sources) + sources.flatMap(StatementRules.findings)

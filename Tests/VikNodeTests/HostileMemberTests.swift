@@ -3,6 +3,7 @@ import Testing
 import VikNode
 import VikPlatform
 import VikService
+import VikServiceTestSupport
 import VikTestSupport
 import VikWire
 

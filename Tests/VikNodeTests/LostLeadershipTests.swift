@@ -1,6 +1,8 @@
 import Testing
 import VikNode
 import VikPlatform
+import VikService
+import VikServiceTestSupport
 import VikTestSupport
 import VikWire
 

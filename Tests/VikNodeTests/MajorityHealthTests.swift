@@ -2,6 +2,7 @@ import Testing
 import VikNode
 import VikPlatform
 import VikService
+import VikServiceTestSupport
 import VikStorage
 import VikTestSupport
 import VikWire

@@ -3,6 +3,7 @@ import VikNetwork
 import VikNode
 import VikPlatform
 import VikService
+import VikServiceTestSupport
 import VikStorage
 import VikTestSupport
 import VikWire

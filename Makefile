@@ -29,8 +29,7 @@ test:
 # The edit loop: rebuilds in debug mode, and runs the tests that match. make suite NAME=GatewayRangeTests
 suite:
 	@test -n "$(NAME)" || { echo "Name a suite or a test, as in make suite NAME=GatewayRangeTests" >&2; exit 2; }
-	@scripts/prerequisites.sh test
-	$(SWIFT) test --no-color-diagnostics --disable-xctest --no-parallel --filter '$(NAME)'
+	@scripts/suite.sh '$(NAME)'
 
 # Format, layers, references, long lines, scripts and the page's code; part of `make test`.
 lint:

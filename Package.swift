@@ -19,7 +19,7 @@ let warnings: [SwiftSetting] = warningsAreErrors ? [.treatAllWarnings(as: .error
 let strict = language + imports + warnings
 
 /// In a release build, the tests' own code gets no optimisation and no debug information, which saves minutes. What
-/// they test is optimised. SwiftPM appends its own setting, so only a flag for the frontend turns debug information off. A
+/// they test is optimised. SwiftPM appends `-g`, so only a flag for the frontend turns debug information off. A
 /// separate job for the module would expand the macros a second time.
 let quickFlags = ["-Onone", "-Xfrontend", "-gnone", "-index-ignore-system-modules", "-no-emit-module-separately-wmo"]
 let tests: [SwiftSetting] = strict + [.unsafeFlags(quickFlags, .when(configuration: .release))]

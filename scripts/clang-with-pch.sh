@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Stands in for clang, to save BoringSSL's files from each parsing the same C++ headers again. Those are precompiled once
-# for each set of flags, so the machine code is the same. Every other call goes to clang unchanged.
+# Stands in for clang, so that BoringSSL's files do not each parse the same C++ headers again. Those are precompiled
+# once for each set of flags, and the machine code stays the same. Every other call goes to clang unchanged.
 set -euo pipefail
 
 readonly clang=${VIKDB_CLANG:?this is called through scripts/swift-build.sh}

@@ -24,7 +24,7 @@ fi
 
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
-VIK_NEW_FIXTURE=$work/fixture "${SWIFT:-swift}" test --disable-xctest --filter "$writer"
+VIK_NEW_FIXTURE=$work/fixture make suite NAME="$writer"
 find "$work/fixture" -name lock -delete
 mv "$work/fixture" "Tests/Fixtures/$name"
 echo "Wrote Tests/Fixtures/$name. Describe it in Tests/Fixtures/README.md."

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # Checks that this machine has what a task needs, and installs missing packages on Debian.
 #
-#     scripts/prerequisites.sh TASK      a target of the Makefile
+#     scripts/prerequisites.sh TASK                  a target of the Makefile
+#     scripts/prerequisites.sh suite [PROGRAM...]    for a suite that runs these programs
 set -euo pipefail
 
 task=${1:?usage: scripts/prerequisites.sh TASK}
@@ -11,11 +12,24 @@ if ! command -v "${SWIFT:-swift}" >/dev/null; then
     exit 1
 fi
 
+# The package of each case of OutsideProgram, in Tests/VikTestSupport.
+declare -rA test_programs=(
+    [curl]=curl [git]=git [ip]=iproute2 [jq]=jq [nft]=nftables [nginx]=nginx-light [openssl]=openssl [pkill]=procps
+    [prometheus]=prometheus [python3]=python3 [rclone]=rclone
+)
+
+need_test_programs() {
+    local program
+    for program in "$@"; do
+        PATH=$PATH:/usr/sbin command -v "$program" >/dev/null || packages+=("${test_programs[$program]}")
+    done
+}
+
 packages=()
 [ -e /usr/include/zlib.h ] || packages+=(zlib1g-dev)
 [ -e /usr/include/libdeflate.h ] || packages+=(libdeflate-dev)
 [ -e /usr/include/openssl/hmac.h ] || packages+=(libssl-dev)
-[ "$task" = build ] || command -v curl >/dev/null || packages+=(curl)
+[[ $task =~ ^(build|suite|test)$ ]] || command -v curl >/dev/null || packages+=(curl)
 case $task in
     lint)
         command -v shellcheck >/dev/null || packages+=(shellcheck)
@@ -24,16 +38,9 @@ case $task in
         ;;
     test)
         python3 -c 'import ensurepip, venv' 2>/dev/null || packages+=(python3-venv)
-        command -v ip >/dev/null || packages+=(iproute2)
-        PATH=$PATH:/usr/sbin command -v nft >/dev/null || packages+=(nftables)
-        PATH=$PATH:/usr/sbin command -v nginx >/dev/null || packages+=(nginx-light)
-        command -v jq >/dev/null || packages+=(jq)
-        command -v pkill >/dev/null || packages+=(procps)
-        command -v rclone >/dev/null || packages+=(rclone)
-        command -v openssl >/dev/null || packages+=(openssl)
-        command -v git >/dev/null || packages+=(git)
-        command -v prometheus >/dev/null || packages+=(prometheus)
+        need_test_programs "${!test_programs[@]}"
         ;;
+    suite) need_test_programs "${@:2}" ;;
     api-check | monitoring-check)
         python3 -c 'import ensurepip, venv' 2>/dev/null || packages+=(python3-venv)
         ;;&

@@ -10,7 +10,15 @@ fi
 # shellcheck source=scripts/steps.sh
 source scripts/steps.sh
 
+# What a Swift developer types first: a debug build, without the settings of the Makefile.
+# shellcheck disable=SC2317  # `step` calls it.
+test_fresh_clone() {
+    scripts/prerequisites.sh build && git clone --quiet . "$work/clone" &&
+        env -u VIKDB_PINNED "${SWIFT:-swift}" test --package-path "$work/clone"
+}
+
 status=0
+step test_fresh_clone || status=1
 for seed in 1 2 3; do
     step env VIK_STALLS="$seed" make test || status=1
 done

@@ -7,7 +7,7 @@ import VikTestSupport
 
 extension ProcessTests {
     /// Runs the commands of docs/backup-and-recovery.md and docs/migrating.md, as written, against a matching cluster.
-    @Suite struct BackupAndRecoveryTests {
+    @Suite(.needs(.curl)) struct BackupAndRecoveryTests {
         /// The page's commands by section.
         private static let sections: [String: String] = {
             var sections: [String: String] = [:]

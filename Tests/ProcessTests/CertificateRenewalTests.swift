@@ -3,7 +3,7 @@ import VikTestSupport
 
 extension ProcessTests {
     /// `vikdb certs` after its first run.
-    @Suite struct CertificateRenewalTests {
+    @Suite(.needs(.curl, .openssl)) struct CertificateRenewalTests {
         @Test(arguments: ["-renew a", "-renew-authority"])
         func renewalInsideTheAuthoritysDirectoryChangesNothing(arguments: String) throws {
             let shell = CommandShell()

@@ -4,7 +4,7 @@ import VikTestSupport
 
 extension ProcessTests {
     /// Tests `-tls-cert-file`, `-tls-key-file` and `-tls-client-ca-file` with curl.
-    @Suite struct ClientTLSTests {
+    @Suite(.needs(.curl)) struct ClientTLSTests {
         private static let authority = ["--cacert", Certificates.path("authority.pem")]
 
         /// Sends a request to the local node at `port`.

@@ -4,7 +4,7 @@ import VikTestSupport
 
 extension ProcessTests {
     /// A command does what was typed, or says that it does not.
-    @Suite struct CommandInputTests {
+    @Suite(.needs(.curl)) struct CommandInputTests {
         private let node: SingleNode
         private let shell: CommandShell
 

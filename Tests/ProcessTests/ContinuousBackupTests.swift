@@ -5,7 +5,7 @@ import VikTestSupport
 
 extension ProcessTests {
     /// `vikdb backup -follow`, and restores from its archives.
-    @Suite struct ContinuousBackupTests {
+    @Suite(.needs(.curl, .python3, .rclone)) struct ContinuousBackupTests {
         private static let follow = "exec vikdb backup -follow -interval 1s "
 
         private static func metric(_ name: String, of node: NodeProcess) -> Int? {

@@ -4,7 +4,7 @@ import VikTestSupport
 
 extension ProcessTests {
     /// Secrets and certificates that change while the nodes run.
-    @Suite struct CredentialRotationTests {
+    @Suite(.needs(.curl)) struct CredentialRotationTests {
         private static func vikdb(_ arguments: [String]) throws -> Finished {
             let run = try Finished(Program.vikdb, arguments)
             try #require(run.exit == .code(0), "\(run.errors)")

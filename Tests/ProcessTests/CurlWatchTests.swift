@@ -4,7 +4,7 @@ import VikTestSupport
 
 extension ProcessTests {
     /// A shell script follows configuration changes through a proxy, using only curl.
-    @Suite struct CurlWatchTests {
+    @Suite(.needs(.curl, .nginx)) struct CurlWatchTests {
         /// Records the id of each change, and resumes from the last one when a stream ends.
         private static let script = """
             while [ ! -e end ]; do

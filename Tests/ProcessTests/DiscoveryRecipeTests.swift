@@ -4,7 +4,7 @@ import VikTestSupport
 
 extension ProcessTests {
     /// The commands of docs/discovery.md, with nginx and Prometheus.
-    @Suite struct DiscoveryRecipeTests {
+    @Suite(.needs(.curl, .jq, .nginx, .pkill, .prometheus, .python3)) struct DiscoveryRecipeTests {
         /// The first block of a page in this language.
         private static func block(_ language: String, of page: String) throws -> String {
             let parts = TextFile.read(Repository.root + "/docs/" + page).split(separator: "```\(language)\n")

@@ -4,7 +4,7 @@ import VikTestSupport
 
 extension ProcessTests {
     /// First starts in which the environment does not quite match the founders' flags.
-    @Suite struct FirstStartTests {
+    @Suite(.needs(.ip)) struct FirstStartTests {
         /// Debian's installer and cloud-init map each machine's own name to 127.0.1.1, while other machines resolve it
         /// to its real address.
         @Test(.enabled(if: NetworkNamespaces.isWanted, "network namespaces need root"))

@@ -7,7 +7,7 @@ extension ProcessTests {
     /// the ports, because several tests may share a machine, and the target of direct writes to the leader, because
     /// node 1 may not be the leader. The nodes also get a longer election timeout, because the guide's commands assume
     /// one leader throughout.
-    @Suite struct GuideTests {
+    @Suite(.needs(.curl)) struct GuideTests {
         private static let timing: String = ClusterProcess.stableLeaderFlags.joined(separator: " ")
 
         @Test func everyCommandDoesWhatTheGuideSays() throws {

@@ -5,7 +5,7 @@ import VikTestSupport
 
 extension ProcessTests {
     /// Reads at a time, with wrong clocks, restores and followers that lag (invariant 51).
-    @Suite(.ownThreads) struct HistoryTimeTests {
+    @Suite(.needs(.curl), .ownThreads) struct HistoryTimeTests {
         /// Puts a value, and prints a time at which the key had it.
         private static let mark = "mark() { vikdb put k $1 >/dev/null; sleep 1; date +@%s; }; "
 

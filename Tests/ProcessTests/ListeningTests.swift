@@ -5,7 +5,7 @@ import VikTestSupport
 
 extension ProcessTests {
     /// Nodes on systems where listening and accepting behave unusually.
-    @Suite struct ListeningTests {
+    @Suite(.needs(.curl, .ip)) struct ListeningTests {
         /// Without a host, a node listens on all available interfaces. Here there is only an IPv4 address, as in a
         /// container. One case has no IPv6 at all, and the other has IPv6-only sockets.
         @Test(

@@ -4,7 +4,7 @@ import VikTestSupport
 
 extension ProcessTests {
     /// Membership changes and leadership transfers, requested over HTTP.
-    @Suite struct MembershipTests {
+    @Suite(.needs(.curl, .ip)) struct MembershipTests {
         /// With these flags, a write that waits for an election timeout takes longer than ``maxTransferGap``.
         private static let slowElections: [String] = ["-election-timeout", "5000-6000"]
         /// The longest time without writes, in seconds, that a leadership transfer may cause.

@@ -4,7 +4,7 @@ import VikTestSupport
 
 extension ProcessTests {
     /// `vikdb register`.
-    @Suite struct RegisterCommandTests {
+    @Suite(.needs(.curl, .python3)) struct RegisterCommandTests {
         private struct Stored: Equatable {
             let value: String
             let version: String

@@ -4,7 +4,7 @@ import VikTestSupport
 
 extension ProcessTests {
     /// How graceful restarts affect clients.
-    @Suite struct RestartTests {
+    @Suite(.needs(.nginx)) struct RestartTests {
         /// Clients that write continuously, each over a keep-alive connection.
         private struct Load {
             let answers = Shared(0)

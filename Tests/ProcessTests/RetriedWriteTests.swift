@@ -4,7 +4,7 @@ import VikTestSupport
 
 extension ProcessTests {
     /// Writes that clients retry until they get a response.
-    @Suite struct RetriedWriteTests {
+    @Suite(.needs(.curl)) struct RetriedWriteTests {
         /// Shells increment a counter with curl while leaders are killed, and no increment is applied twice.
         @Test func curlRetriesWithAnIdempotencyKeyApplyOnce() throws {
             let increments = Repetitions.count("VIK_CURL_INCREMENTS", sample: 30, exhaustive: 160)

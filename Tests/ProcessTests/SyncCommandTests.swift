@@ -3,7 +3,7 @@ import VikTestSupport
 
 extension ProcessTests {
     /// `vikdb sync`.
-    @Suite struct SyncCommandTests {
+    @Suite(.needs(.jq, .python3)) struct SyncCommandTests {
         /// Shell functions. `changes` prints the lines of a sync without its undo command, and then its exit status.
         private static let functions = #"""
             mkdir d

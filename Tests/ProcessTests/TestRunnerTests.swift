@@ -4,7 +4,7 @@ import VikTestSupport
 
 extension ProcessTests {
     /// `scripts/run-tests.py`, with a stand-in for the test program.
-    @Suite struct TestRunnerTests {
+    @Suite(.needs(.ip, .python3)) struct TestRunnerTests {
         private static let passed = "echo '✔ Test run with 2 tests in 1 suite passed after 0.001 seconds.'"
         private static let skipped = "echo '➜ Test a() skipped: \"needs root\"'; " + passed
 

@@ -1,0 +1,46 @@
+#!/usr/bin/env bash
+# Runs the tests that match a filter of `swift test`, in a debug build. It builds only their targets, and installs only
+# the programs that their files ask for with `.needs`.
+#
+#     scripts/suite.sh NAME      such as GatewayRangeTests, VikWireTests or 'LeaseTests|LeaseIDTests'
+set -euo pipefail
+cd "$(dirname "$0")/.."
+
+readonly name=${1:?usage: scripts/suite.sh NAME}
+readonly swift=${SWIFT:-swift}
+
+# Prints every file that may have a matching test: its target, suite or function contains the last word of one of the
+# filter's alternatives. For other regular expressions, that is every file.
+find_files() {
+    local word words=('')
+    if [[ $name =~ ^[[:alnum:]_./\|]+$ ]]; then IFS='|' read -ra words <<<"$name"; fi
+    for word in "${words[@]##*[./]}"; do
+        find Tests/*Tests -name '*.swift' -regex "Tests/[^/]*${word}[^/]*/.*"
+        grep -rlE --include '*.swift' "\b(struct|class|enum|extension|func) \w*$word" Tests/*Tests || true
+    done | sort -u
+}
+
+no_match() {
+    echo "No test matches $name. Name a suite or a test, as in make suite NAME=GatewayRangeTests" >&2
+    exit 2
+}
+
+mapfile -t files < <(find_files)
+[ ${#files[@]} -gt 0 ] || no_match
+mapfile -t programs < <(grep -ohE '\.needs\([^)]*' "${files[@]}" | cut -d '(' -f 2 | grep -oE '\w+' | sort -u)
+scripts/prerequisites.sh suite "${programs[@]}"
+
+VIKDB_TEST_TARGETS=$(printf '%s\n' "${files[@]}" | cut -d / -f 2 | sort -u | xargs)
+export VIKDB_TEST_TARGETS
+products=(VikDBPackageTests)
+if [[ $VIKDB_TEST_TARGETS == *ProcessTests* ]]; then products+=(vikdb vikbench); fi
+# `swift test` itself would build every program.
+for product in "${products[@]}"; do "$swift" build --no-color-diagnostics --product "$product"; done
+
+# Swift Testing's exit status if its filter leaves no test.
+readonly no_tests=69
+status=0
+VIK_SUITE=1 .build/debug/VikDBPackageTests.xctest --testing-library swift-testing --no-parallel --filter "$name" ||
+    status=$?
+[ "$status" != "$no_tests" ] || no_match
+exit "$status"

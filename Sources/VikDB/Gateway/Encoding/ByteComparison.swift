@@ -56,7 +56,7 @@ extension Span<UInt8> {
     }
 
     /// The offset of the first `byte` at or after `start`.
-    func firstOffset(of byte: UInt8, from start: Int = 0) -> Int? {
+    package func firstOffset(of byte: UInt8, from start: Int = 0) -> Int? {
         guard start < count else { return nil }
         return extracting(start..<count).withUnsafeBytes { rest in
             memchr(rest.baseAddress!, Int32(byte), rest.count).map {
@@ -68,6 +68,7 @@ extension Span<UInt8> {
 
 extension String {
     /// A copy of `bytes`, with replacement characters for invalid UTF-8.
+    @usableFromInline
     package init(copying bytes: Span<UInt8>) {
         self = bytes.withUnsafeBufferPointer { String(decoding: $0, as: UTF8.self) }
     }

@@ -1,24 +1,29 @@
 /// An enum of the fields of a JSON object, whose raw values are their names. It has at most 32 cases.
+@usableFromInline
 package protocol JSONField: CaseIterable, Equatable, RawRepresentable<String> where AllCases == [Self] {}
 
 /// The fields that an object may have, and those that a ``JSONReader`` has read so far.
+///
+/// Reading a field is inlinable, because `vikdb import` does that for every key from another module.
+@usableFromInline
 package struct FieldSet<Field: JSONField> {
-    private let allowed: [Field]
+    @usableFromInline let allowed: [Field]
     /// A bit for each position in `allowed`.
-    private var seen: UInt32 = 0
+    @usableFromInline var seen: UInt32 = 0
 
+    @inlinable
     package init(allowing allowed: [Field] = Field.allCases) {
         self.allowed = allowed
     }
 
-    var isEmpty: Bool { seen == 0 }
+    @inlinable var isEmpty: Bool { seen == 0 }
 
     func contains(_ field: Field) -> Bool {
         guard let position = allowed.firstIndex(of: field) else { return false }
         return isSeen(position)
     }
 
-    private func isSeen(_ position: Int) -> Bool { seen & (1 << position) != 0 }
+    @inlinable func isSeen(_ position: Int) -> Bool { seen & (1 << position) != 0 }
 
     /// The first field that was read although it is not one of `expected`.
     func first(notIn expected: [Field]) -> Field? { allowed.first { contains($0) && !expected.contains($0) } }
@@ -30,6 +35,7 @@ package struct FieldSet<Field: JSONField> {
     }
 
     /// - Throws: a 400 if the field is unknown or was read before.
+    @inlinable
     mutating func insert(named name: Span<UInt8>) throws(HTTPFailure) -> Field {
         for position in allowed.indices {
             var known = allowed[position].rawValue

@@ -10,17 +10,19 @@ import VikWire
 ///
 /// For a PUT of a 256-byte value, JSONDecoder and Data's Base64 take 2.4 us. This reader and ``Base64`` take 0.8 to 1.1
 /// us, including encoding the command.
+@usableFromInline
 package struct JSONReader {
     /// The raw contents of a string, between its quotes.
+    @usableFromInline
     package struct StringLiteral: Equatable {
-        package var range: Range<Int>
-        var hasEscapes: Bool
+        @usableFromInline package var range: Range<Int>
+        @usableFromInline var hasEscapes: Bool
     }
 
     /// Larger numbers are clamped to this, which is far above every limit.
     private static let largestNumber = 1_000_000_000
 
-    private var offset = 0
+    @usableFromInline var offset = 0
 
     package init() {}
 
@@ -31,6 +33,7 @@ package struct JSONReader {
     /// Reads up to the value of the next field.
     ///
     /// - Returns: nil after the closing brace.
+    @inlinable
     package mutating func nextField<Field>(_ fields: inout FieldSet<Field>, in bytes: Span<UInt8>) throws(HTTPFailure)
         -> Field?
     {
@@ -58,6 +61,7 @@ package struct JSONReader {
         return try !endsList(UInt8(ascii: "]"), in: bytes)
     }
 
+    @usableFromInline
     package mutating func readString(_ bytes: Span<UInt8>) throws(HTTPFailure) -> StringLiteral {
         guard peek(bytes) == UInt8(ascii: "\"") else { throw unexpected("a string", in: bytes) }
         offset += 1
@@ -182,6 +186,7 @@ package struct JSONReader {
     /// Calls `body` with the text of a string, copied only if it has escapes.
     ///
     /// - Throws: a 400 for an invalid JSON escape, or any error from `body`.
+    @inlinable
     package func withText<Result>(
         of literal: StringLiteral, in bytes: Span<UInt8>, _ body: (Span<UInt8>) throws(HTTPFailure) -> Result
     ) throws(HTTPFailure) -> Result {
@@ -191,6 +196,7 @@ package struct JSONReader {
     }
 
     /// The bytes of a string with its escapes resolved. Non-ASCII escapes become UTF-8.
+    @usableFromInline
     func unescaped(_ literal: StringLiteral, _ bytes: Span<UInt8>) throws(HTTPFailure) -> [UInt8] {
         var text: [UInt8] = []
         text.reserveCapacity(literal.range.count)
@@ -253,6 +259,7 @@ package struct JSONReader {
     }
 
     /// Consumes what follows an element. Returns true if that is `closing`, and false if it is a comma.
+    @usableFromInline
     mutating func endsList(_ closing: UInt8, in bytes: Span<UInt8>) throws(HTTPFailure) -> Bool {
         switch peek(bytes) {
         case closing:
@@ -266,12 +273,14 @@ package struct JSONReader {
         }
     }
 
+    @usableFromInline
     mutating func expect(_ byte: UInt8, in bytes: Span<UInt8>) throws(HTTPFailure) {
         guard peek(bytes) == byte else { throw unexpected("\"\(Unicode.Scalar(byte))\"", in: bytes) }
         offset += 1
     }
 
     /// Skips white space, and returns the next byte without consuming it.
+    @usableFromInline
     package mutating func peek(_ bytes: Span<UInt8>) -> UInt8? {
         while offset < bytes.count {
             switch bytes[offset] {

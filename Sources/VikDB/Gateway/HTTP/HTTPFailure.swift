@@ -9,6 +9,7 @@ package enum FailureOutcome: String, Sendable {
 }
 
 /// An error response or redirect, before it is rendered.
+@usableFromInline
 package struct HTTPFailure: Error, Equatable, Sendable {
     /// A case that shares its `code` with others, but that another ``Dialect`` reports differently.
     enum Cause {
@@ -68,6 +69,7 @@ package struct HTTPFailure: Error, Equatable, Sendable {
         return failure
     }
 
+    @usableFromInline
     package static func malformed(_ message: String) -> HTTPFailure {
         HTTPFailure(.badRequest, message)
     }

@@ -126,8 +126,9 @@ package struct PairBatch {
         if line[0] != UInt8(ascii: "{") { return form }
         var last = line.count - 1
         while offsetOfText(in: line, from: last) == nil { last -= 1 }
-        for offset in 1..<max(1, last) where line[offset] == UInt8(ascii: "\r") && line[offset - 1] == UInt8(ascii: "}")
-        {
+        let firstReturn = line.firstOffset(of: UInt8(ascii: "\r")) ?? last
+        for offset in min(firstReturn, last)..<last
+        where line[offset] == UInt8(ascii: "\r") && line[offset - 1] == UInt8(ascii: "}") {
             return "a carriage return without a line feed separates the lines: tr '\\r' '\\n' converts them"
         }
         if line[last] == UInt8(ascii: ",") { return "the line ends with a comma, \(form): sed 's/,$//' removes it" }
@@ -151,12 +152,16 @@ package struct PairBatch {
     private func transaction(_ positions: ArraySlice<Int>) -> ByteBuffer {
         var json = JSONWriter()
         json.beginObject()
-        json.objects("then", positions) { json, position in
+        json.beginArray("then")
+        for position in positions {
+            json.beginObject()
             json.field("op", "put")
             json.field("key", base64: Array(expiring.keys[position]).span)
             json.field("value", base64: Array(expiring.values[position]).span)
-            json.field("ttl", lifetimes[position].seconds)
+            json.field("ttl", seconds: lifetimes[position])
+            json.endObject()
         }
+        json.endArray()
         json.endObject()
         return json.bytes
     }
@@ -172,7 +177,10 @@ package struct PairBatch {
         return json.bytes
     }
 
+    /// The writer's generic methods would be slow, because they are not specialized outside its module.
     private static func write(_ strings: ByteStrings, as name: StaticString, to json: inout JSONWriter) {
-        json.array(name, 0..<strings.count) { json, position in json.element(base64: Array(strings[position]).span) }
+        json.beginArray(name)
+        for position in 0..<strings.count { json.element(base64: Array(strings[position]).span) }
+        json.endArray()
     }
 }

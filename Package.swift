@@ -66,7 +66,8 @@ func testSupport(_ folder: String, _ dependencies: [Target.Dependency]) -> Targe
 
 func testTarget(_ name: String, _ dependencies: [Target.Dependency], exclude: [String] = []) -> Target {
     .testTarget(
-        name: name, dependencies: dependencies + ["VikTestSupport", nioCore], exclude: exclude, swiftSettings: tests)
+        name: name, dependencies: dependencies + ["CVikTestDefaults", "VikTestSupport", nioCore], exclude: exclude,
+        swiftSettings: tests)
 }
 
 let layers: [Target.Dependency] = [
@@ -137,6 +138,7 @@ let package = Package(
             ],
             path: "Sources/vikbench", swiftSettings: strict),
 
+        .target(name: "CVikTestDefaults", path: "Tests/VikTestSupport/Defaults", publicHeadersPath: "."),
         .target(
             name: "VikTestSupport", dependencies: ["CVikOpenSSL", "VikPlatform", nioCore, logging],
             path: "Tests/VikTestSupport/General", swiftSettings: strict),

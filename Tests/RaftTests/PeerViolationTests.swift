@@ -151,7 +151,7 @@ import VikWire
 
     /// Any message with arbitrary integers, from any sender to any role, is either rejected or accepted but never
     /// crashes the core. Each is delivered twice.
-    @Test(arguments: Seeds.list(200))
+    @Test(.needsReleaseBuild, arguments: Seeds.list(200))
     func nothingThatAMemberSaysIsTheEnd(seed: UInt64) {
         var random = SplitMix64(seed: seed)
         var options = RaftOptions()

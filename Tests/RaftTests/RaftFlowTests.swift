@@ -380,7 +380,7 @@ extension RaftPaperTests {
     }
 
     /// Every pair of logs of up to five entries of terms 1 to 3 that one cluster can have.
-    @Test("§5.3 any follower's log becomes the leader's within one round trip per term")
+    @Test("§5.3 any follower's log becomes the leader's within one round trip per term", .needsReleaseBuild)
     func logsBecomeEqual() {
         var logs: [[Term]] = [[1]]
         var all: [[Term]] = []

@@ -17,7 +17,7 @@ struct RaftFuzzTests {
         getenv(variable).flatMap { UInt64(String(cString: $0)) }
     }
 
-    @Test("Safety under faults, liveness after them")
+    @Test("Safety under faults, liveness after them", .needsReleaseBuild)
     func fuzz() {
         if let seed = Self.number("VIK_SEED") {
             _ = run(seed)

@@ -77,7 +77,9 @@ struct RaftMajorityTests {
         }
     }
 
-    @Test("§5.3 a leader commits what more than half of the voters have on disk", arguments: 1...5, Bystander.allCases)
+    @Test(
+        "§5.3 a leader commits what more than half of the voters have on disk", .needsReleaseBuild, arguments: 1...5,
+        Bystander.allCases)
     func commitIndex(voters: Int, bystander: Bystander) throws {
         guard bystander != .otherStore || voters > 1 else { return }
         var cases = 0

@@ -13,7 +13,7 @@ import VikWire
 
     private static let seeds = Seeds.list(Seeds.isExhaustive ? 4 : 1)
 
-    @Test(arguments: seeds) func snapshotResumesAfterItsConnectionBreaks(seed: UInt64) throws {
+    @Test(.needsReleaseBuild, arguments: seeds) func snapshotResumesAfterItsConnectionBreaks(seed: UInt64) throws {
         var profile = SimulationProfile(seed: seed, nodeCount: 3)
         profile.nodeOptions.logTailEntries = 0
         let simulation = Simulation(profile)

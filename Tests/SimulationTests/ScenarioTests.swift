@@ -9,7 +9,7 @@ import VikWire
 
 /// Each test covers one known hazard in an otherwise healthy cluster. All of the simulator's checks apply throughout.
 /// Set `VIK_TRACE` to print a trace.
-@Suite(.serialized) struct ScenarioTests {
+@Suite(.needsReleaseBuild, .serialized) struct ScenarioTests {
     /// The longest election timeout.
     static let electionTime: UInt64 = 200_000
 

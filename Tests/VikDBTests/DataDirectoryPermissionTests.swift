@@ -29,7 +29,8 @@ import VikTestSupport
         }
     }
 
-    @Test(arguments: [0o700, 0o775, 0o2770] as [mode_t]) func privateOrGroupWritableDirectoryIsAccepted(mode: mode_t)
+    @Test(.needsReleaseBuild, arguments: [0o700, 0o775, 0o2770] as [mode_t])
+    func privateOrGroupWritableDirectoryIsAccepted(mode: mode_t)
         throws
     {
         try withTemporaryDirectory { try Self.open($0, "wal", mode: mode) }

@@ -11,7 +11,7 @@ import VikWire
 @Suite(.ownThreads) struct NodeTests {
     /// A write's network traffic is counted when it completes, not at the next tick, because a measurement ends with
     /// the last response.
-    @Test func networkBytesAreCountedByTheTimeAWriteCompletes() throws {
+    @Test(.needsReleaseBuild) func networkBytesAreCountedByTheTimeAWriteCompletes() throws {
         let counts = try Self.bytesOnTheWire(writes: 8, valueBytes: 64 << 10)
         #expect(counts.count == 8)
         for count in counts { #expect(count >= 64 << 10, "\(counts)") }

@@ -1,9 +1,10 @@
 import Testing
 import VikLint
+import VikTestSupport
 
 /// The `make lint` rules for layers, files and documents: this repository passes them, and each detects a violation.
 struct LayeringTests {
-    @Test func repositoryPassesItsLintRules() throws {
+    @Test(.needsReleaseBuild) func repositoryPassesItsLintRules() throws {
         for finding in try SourceTree().findings() { Issue.record("\(finding)") }
     }
 

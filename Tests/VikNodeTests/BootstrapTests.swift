@@ -183,7 +183,7 @@ import VikWire
 
     /// A condition that may last forever is logged immediately, then at growing intervals, and immediately when it
     /// changes.
-    @Test func blockedBootstrapIsLoggedAtGrowingIntervals() throws {
+    @Test(.needsReleaseBuild) func blockedBootstrapIsLoggedAtGrowingIntervals() throws {
         var options = ShellHarness.impatient
         options.reminderInterval = 1_000
         options.maxReminderInterval = 4_000

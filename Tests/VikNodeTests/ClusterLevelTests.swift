@@ -49,7 +49,7 @@ import VikWire
         #expect(node.isWritten(requestID))
     }
 
-    @Test func levelRisesOnceAllMembersSupportIt() throws {
+    @Test(.needsReleaseBuild) func levelRisesOnceAllMembersSupportIt() throws {
         let node = try Self.leader(others: 1, 1)
         #expect(node.core.configuration?.level == .first)
         let rejected = node.propose(Self.createsKey)
@@ -87,7 +87,7 @@ import VikWire
     }
 
     /// A member that is down may come back with its older build.
-    @Test func levelDoesNotRiseWhileAMemberIsDown() throws {
+    @Test(.needsReleaseBuild) func levelDoesNotRiseWhileAMemberIsDown() throws {
         let node = try Self.leader(others: 1, 2)
         node.connect(2, version: 2)
         Self.pass(Self.interval, node, answering: [3])
@@ -122,7 +122,7 @@ import VikWire
     }
 
     /// There is no telling which build it will come back with.
-    @Test func levelDoesNotRiseWhileAConnectionIsBroken() throws {
+    @Test(.needsReleaseBuild) func levelDoesNotRiseWhileAConnectionIsBroken() throws {
         let node = try Self.leader(others: 1, 2)
         node.handle(.peerAccepted(node.hello(of: 2, version: 2)))
         node.handle(.peerDisconnected(ShellHarness.member(2)))

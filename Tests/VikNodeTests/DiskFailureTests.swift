@@ -192,7 +192,9 @@ import VikWire
 
     /// A disk that is out of inodes or quota has free bytes, but a flush still fails. The node reports a full disk,
     /// names the file, and recovers automatically.
-    @Test(arguments: [true, false]) func failureToCreateATableCountsAsAFullDisk(isSeenComing: Bool) throws {
+    @Test(.needsReleaseBuild, arguments: [true, false]) func failureToCreateATableCountsAsAFullDisk(isSeenComing: Bool)
+        throws
+    {
         let fileSystem = MemoryFileSystem()
         let node = try Self.watchfulNode(fileSystem) {
             // A quota does not show in any statistic.
@@ -300,7 +302,9 @@ import VikWire
     }
 
     /// Either the file system is full, or the node's user is over quota.
-    @Test(arguments: [ENOSPC, EDQUOT]) func flushThatRunsOutOfSpaceOrQuotaDoesNotStopTheNode(code: Int32) throws {
+    @Test(.needsReleaseBuild, arguments: [ENOSPC, EDQUOT]) func flushThatRunsOutOfSpaceOrQuotaDoesNotStopTheNode(
+        code: Int32
+    ) throws {
         let node = try Self.nodeWhoseFlushFails(code)
         node.tick()
         #expect(node.failure == nil)
@@ -308,7 +312,7 @@ import VikWire
     }
 
     /// Any other error stops the node, as usual.
-    @Test(arguments: [ENOENT, EACCES, EROFS]) func otherFlushErrorsStopTheNode(code: Int32) throws {
+    @Test(.needsReleaseBuild, arguments: [ENOENT, EACCES, EROFS]) func otherFlushErrorsStopTheNode(code: Int32) throws {
         let node = try Self.nodeWhoseFlushFails(code)
         guard case .io(_, _, code)? = node.failure else {
             Issue.record("the node goes on: \(String(describing: node.failure))")
@@ -317,7 +321,7 @@ import VikWire
     }
 
     /// An operator can ask any node, leader or not, and gets a response before the work is done.
-    @Test(arguments: [1, 3]) func tablesAreMergedOnRequest(members: Int) throws {
+    @Test(.needsReleaseBuild, arguments: [1, 3]) func tablesAreMergedOnRequest(members: Int) throws {
         let node = try ShellHarness(members: members)
         let requestID = node.administer(.mergeTables)
         node.tick()
@@ -331,7 +335,7 @@ import VikWire
     }
 
     /// End to end: a small disk fills until writes are rejected, everything is deleted, and writes are accepted again.
-    @Test func deletingEverythingRecoversFromAFullDisk() throws {
+    @Test(.needsReleaseBuild) func deletingEverythingRecoversFromAFullDisk() throws {
         let fileSystem = MemoryFileSystem()
         var options = ShellHarness.impatient
         options.housekeepingInterval = 10

@@ -6,7 +6,7 @@ import VikWire
 
 /// A full disk in a cluster: members report it to the leader, and a leader that has one transfers leadership to a
 /// member that reports room.
-@Suite struct FullDiskLeadershipTransferTests {
+@Suite(.needsReleaseBuild) struct FullDiskLeadershipTransferTests {
     private static let enough: UInt64 = 4_000
     private static let patience = ShellHarness.impatient.raft.electionTimeouts.upperBound.ticks
 

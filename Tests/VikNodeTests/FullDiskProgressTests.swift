@@ -8,7 +8,7 @@ import VikWire
 
 /// With a quarter of the reserve free, deletes and renewals work indefinitely, and deleted data gives its space back
 /// (invariant 47).
-@Suite struct FullDiskProgressTests {
+@Suite(.needsReleaseBuild) struct FullDiskProgressTests {
     private static let reserve = 1 << 20
     private static let keys = 3_000
 

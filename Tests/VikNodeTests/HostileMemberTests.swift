@@ -75,7 +75,7 @@ import VikWire
 
     /// Messages that members can send to a shell: forged, duplicated, delayed, to every role, and interleaved with
     /// jobs.
-    @Test(arguments: Seeds.list(60))
+    @Test(.needsReleaseBuild, arguments: Seeds.list(60))
     func forgedMessagesNeverStopTheNode(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         let node = try ShellHarness(members: 3)

@@ -5,7 +5,7 @@ import VikTestSupport
 import VikWire
 
 /// What a node publishes and logs about its links.
-@Suite struct LinkMonitorTests {
+@Suite(.needsReleaseBuild) struct LinkMonitorTests {
     private static let timeout = LinkState.failed(.timeout, error: "Connect timeout")
     private static let refused = LinkState.failed(.refused, error: "Connection refused")
 

@@ -192,7 +192,9 @@ import VikWire
         }
     }
 
-    @Test(arguments: [false, true]) func logWaitsForAnArchiverUntilItFallsSilent(hasReported: Bool) throws {
+    @Test(.needsReleaseBuild, arguments: [false, true]) func logWaitsForAnArchiverUntilItFallsSilent(hasReported: Bool)
+        throws
+    {
         let single = try Standalone()
         let archived = single.showArchiver(byReport: hasReported)
         single.write(200)

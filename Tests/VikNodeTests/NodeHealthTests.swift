@@ -8,7 +8,7 @@ import VikTestSupport
 import VikWire
 
 /// A job that hangs on any lane is noticed, reported, and costs a leader its leadership (invariant 46).
-@Suite struct NodeHealthTests {
+@Suite(.needsReleaseBuild) struct NodeHealthTests {
     private static let limit = NodeOptions().laneStallTime.ticks
 
     /// Gives the lane a job.

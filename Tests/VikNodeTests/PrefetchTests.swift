@@ -43,7 +43,7 @@ import VikWire
         return node.engine.statistics.blockCache.misses - misses
     }
 
-    @Test func otherWritesPassALargeTransactionWhileItsKeysAreRead() throws {
+    @Test(.needsReleaseBuild) func otherWritesPassALargeTransactionWhileItsKeysAreRead() throws {
         let node = try Self.coldNode()
         node.holdsPrefetch = true
         let batch = node.propose(Proposal(Self.batch))

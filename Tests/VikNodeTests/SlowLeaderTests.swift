@@ -7,7 +7,7 @@ import VikTestSupport
 import VikWire
 
 /// A leader that makes progress, but very slowly, transfers leadership only if that helps (invariant 46).
-@Suite struct SlowLeaderTests {
+@Suite(.needsReleaseBuild) struct SlowLeaderTests {
     private static let reports: [(HealthReport, Bool)] = [
         (HealthReport(), true), (HealthReport(pace: 100_000), true), (HealthReport(pace: 500), false),
         (HealthReport(isUnhealthy: true), false),

@@ -125,7 +125,7 @@ import VikWire
         #expect(reads.allSatisfy { if case .notServed? = node.outcome(of: $0) { true } else { false } })
     }
 
-    @Test(arguments: [0, 30]) func overloadedDiskServesTheNewestReadFirst(waitedTicks: Int) throws {
+    @Test(.needsReleaseBuild, arguments: [0, 30]) func overloadedDiskServesTheNewestReadFirst(waitedTicks: Int) throws {
         let node = try node()
         let reads = get(60, node)
         node.tick(waitedTicks, running: [.log])

@@ -167,7 +167,7 @@ import VikWire
     }
 
     /// After a restart in the middle of a transfer, no state or files remain from it (logcabin#174).
-    @Test func transferStartsOverAfterTheReceiverRestarts() throws {
+    @Test(.needsReleaseBuild) func transferStartsOverAfterTheReceiverRestarts() throws {
         let fileSystem = MemoryFileSystem()
         var node = try Self.follower(on: fileSystem)
         let sent = Self.snapshot(7, for: node)
@@ -234,7 +234,7 @@ import VikWire
         #expect(node.answers(to: .snapshotEnd(sent.end)) == [.installed(50)])
     }
 
-    @Test(arguments: [0, 3, .max - 1, .max] as [UInt64])
+    @Test(.needsReleaseBuild, arguments: [0, 3, .max - 1, .max] as [UInt64])
     func endMessageWithTheWrongChunkCountIsDropped(chunks: UInt64) throws {
         let node = try Self.follower()
         let sent = Self.snapshot(7, for: node)

@@ -13,7 +13,7 @@ import VikWire
 
     private static func warnings(_ node: ShellHarness) -> [String] { node.lines.filter { $0.hasPrefix("warning") } }
 
-    @Test func diskStallIsReportedAndLoggedOnceUntilItRecovers() throws {
+    @Test(.needsReleaseBuild) func diskStallIsReportedAndLoggedOnceUntilItRecovers() throws {
         let node = try ShellHarness()
         let write = node.put([1])
         node.run(.apply)
@@ -116,7 +116,9 @@ import VikWire
         }
     }
 
-    @Test(arguments: [30, 100]) func leaderWithAStalledEnginePausesBetweenTransfers(electionTimeouts: Int) throws {
+    @Test(.needsReleaseBuild, arguments: [30, 100]) func leaderWithAStalledEnginePausesBetweenTransfers(
+        electionTimeouts: Int
+    ) throws {
         var options = ShellHarness.impatient
         options.raft.electionTimeouts = .ticks(electionTimeouts)...NodeDuration.ticks(2 * electionTimeouts)
         let node = try ShellHarness(members: 3, options: options)

@@ -30,7 +30,7 @@ import VikWire
         return try writes.map { ($0, try #require(node.version(of: $0))) }.sorted { $0.1 < $1.1 }.map(\.0)
     }
 
-    @Test(arguments: [LeaseCommand.renew([1]), .end(1)])
+    @Test(.needsReleaseBuild, arguments: [LeaseCommand.renew([1]), .end(1)])
     func leaseCommandDoesNotWaitForTheWindow(command: LeaseCommand) throws {
         let node = try Self.busyNode()
         let last = node.core.lastIndex
@@ -112,12 +112,14 @@ import VikWire
         #expect(try Self.logOrder(flood + [single], node).prefix(4).contains(single))
     }
 
-    @Test(arguments: [
-        Proposal(.command, Command.put(key: Array("key".utf8), value: [1])),
-        Proposal(Transaction(then: [.delete(key: Array("key".utf8))])),
-        Proposal(Transaction(then: [], otherwise: [.put(key: Array("key".utf8), value: [])])),
-        Proposal(Transaction(then: [.deleteRange(start: Array("k".utf8), end: Array("l".utf8), limit: nil)])),
-    ])
+    @Test(
+        .needsReleaseBuild,
+        arguments: [
+            Proposal(.command, Command.put(key: Array("key".utf8), value: [1])),
+            Proposal(Transaction(then: [.delete(key: Array("key".utf8))])),
+            Proposal(Transaction(then: [], otherwise: [.put(key: Array("key".utf8), value: [])])),
+            Proposal(Transaction(then: [.deleteRange(start: Array("k".utf8), end: Array("l".utf8), limit: nil)])),
+        ])
     func writeNeverOvertakesAnEarlierOneToTheSameKey(later: Proposal) throws {
         let node = try Self.busyNode()
         let earlier = ["a", "b", "c", "key"].map { node.put($0, bytes: Self.bulk, token: 1) }

@@ -7,7 +7,7 @@ import VikTestSupport
 import VikWire
 
 /// Writes slow down before flushes, merges or followers would have to stop them.
-@Suite struct WritePaceTests {
+@Suite(.needsReleaseBuild) struct WritePaceTests {
     private static let bulk = 50_000
 
     /// Keeps four bulk writes pending while `tick` is called `ticks` times.

@@ -5,7 +5,7 @@ import VikWire
 
 /// Randomly mutates everything that peers send. Accepted input must re-encode to the same bytes, so that it is
 /// unambiguous; rejected input must throw a ``WireError``.
-@Suite struct WireFuzzTests {
+@Suite(.needsReleaseBuild) struct WireFuzzTests {
     /// The maximum ratio of an entry array's size in memory to its size on the wire.
     private static let maxExpansion = 4
     /// zlib's maximum expansion ratio.

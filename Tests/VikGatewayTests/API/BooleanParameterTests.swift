@@ -1,7 +1,7 @@
 import Testing
 import VikTestSupport
 
-@Suite(.ownThreads) struct BooleanParameterTests {
+@Suite(.needsReleaseBuild, .ownThreads) struct BooleanParameterTests {
     @Test(arguments: ["True", "False"]) func capitalizedSpellingMeansTheSameAsLowercase(spelling: String) throws {
         try withNode { node in
             #expect(node.client().request("PUT", "/raw/a?forward=\(spelling)", "1")?.status == 200)

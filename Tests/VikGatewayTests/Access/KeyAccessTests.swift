@@ -5,11 +5,13 @@ import VikWire
 
 /// What a token may do with keys, leases and idempotency keys.
 @Suite(.ownThreads) struct KeyAccessTests {
-    @Test(arguments: [
-        ("prefix=b/", 200), ("prefix=b/x", 200), ("start=b/x&end=b0", 200), ("prefix=b", 403), ("start=b/", 403),
-        ("start=b/&end=b1", 403), ("start=b/&end=d/x", 403), ("start=b/&end=b1&order=desc", 403), ("", 403),
-        ("start=b/&end=c&count_only=true", 403), ("start=b/&end=c&snapshot=true", 403),
-    ])
+    @Test(
+        .needsReleaseBuild,
+        arguments: [
+            ("prefix=b/", 200), ("prefix=b/x", 200), ("start=b/x&end=b0", 200), ("prefix=b", 403), ("start=b/", 403),
+            ("start=b/&end=b1", 403), ("start=b/&end=d/x", 403), ("start=b/&end=b1&order=desc", 403), ("", 403),
+            ("start=b/&end=c&count_only=true", 403), ("start=b/&end=c&snapshot=true", 403),
+        ])
     func aRangeMustLieWithinThePrefixes(query: String, status: Int) throws {
         try TokenNode.run { node throws in
             #expect(
@@ -33,29 +35,31 @@ import VikWire
     private static let blind = base64("log/k")
     private static let foreign = base64("other/k")
 
-    @Test(arguments: [
-        (
-            "/kv/txn",
-            #"{"then":[{"op":"put","key":"\#(own)","value":""}],"else":[{"op":"delete","key":"\#(foreign)"}],"if":[{"key":"\#(own)","target":"exists","value":false}]}"#
-        ),
-        (
-            "/kv/txn",
-            #"{"then":[{"op":"put","key":"\#(own)","value":""}],"else":[{"op":"get","key":"\#(blind)"}],"if":[{"key":"\#(own)","target":"exists","value":false}]}"#
-        ),
-        (
-            "/kv/txn",
-            #"{"if":[{"key":"\#(blind)","target":"exists","value":false}],"then":[{"op":"put","key":"\#(own)","value":""}]}"#
-        ),
-        ("/kv/txn", #"{"if":[{"key":"\#(blind)","target":"exists","value":false}]}"#),
-        ("/kv/txn", #"{"then":[{"op":"put","key":"\#(blind)","value":"","previous":true}]}"#),
-        ("/kv/txn", #"{"then":[{"op":"touch","key":"\#(blind)","ttl":5,"version":1}]}"#),
-        ("/kv/batch", #"{"keys":["\#(own)","\#(foreign)"],"values":["",""]}"#),
-        ("/v3/kv/put", #"{"key":"\#(blind)","prev_kv":true}"#),
-        (
-            "/v3/kv/txn",
-            #"{"success":[{"request_txn":{"compare":[{"key":"\#(own)"}],"success":[{"request_put":{"key":"\#(own)"}}],"failure":[{"request_put":{"key":"\#(foreign)"}}]}}]}"#
-        ),
-    ])
+    @Test(
+        .needsReleaseBuild,
+        arguments: [
+            (
+                "/kv/txn",
+                #"{"then":[{"op":"put","key":"\#(own)","value":""}],"else":[{"op":"delete","key":"\#(foreign)"}],"if":[{"key":"\#(own)","target":"exists","value":false}]}"#
+            ),
+            (
+                "/kv/txn",
+                #"{"then":[{"op":"put","key":"\#(own)","value":""}],"else":[{"op":"get","key":"\#(blind)"}],"if":[{"key":"\#(own)","target":"exists","value":false}]}"#
+            ),
+            (
+                "/kv/txn",
+                #"{"if":[{"key":"\#(blind)","target":"exists","value":false}],"then":[{"op":"put","key":"\#(own)","value":""}]}"#
+            ),
+            ("/kv/txn", #"{"if":[{"key":"\#(blind)","target":"exists","value":false}]}"#),
+            ("/kv/txn", #"{"then":[{"op":"put","key":"\#(blind)","value":"","previous":true}]}"#),
+            ("/kv/txn", #"{"then":[{"op":"touch","key":"\#(blind)","ttl":5,"version":1}]}"#),
+            ("/kv/batch", #"{"keys":["\#(own)","\#(foreign)"],"values":["",""]}"#),
+            ("/v3/kv/put", #"{"key":"\#(blind)","prev_kv":true}"#),
+            (
+                "/v3/kv/txn",
+                #"{"success":[{"request_txn":{"compare":[{"key":"\#(own)"}],"success":[{"request_put":{"key":"\#(own)"}}],"failure":[{"request_put":{"key":"\#(foreign)"}}]}}]}"#
+            ),
+        ])
     func oneForbiddenPartRejectsTheWholeRequest(path: String, body: String) throws {
         try TokenNode.run { node in
             let answer = try node.send(

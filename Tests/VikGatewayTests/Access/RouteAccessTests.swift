@@ -3,7 +3,7 @@ import VikGateway
 import VikTestSupport
 
 /// Every route with every kind of token.
-@Suite(.ownThreads) struct RouteAccessTests {
+@Suite(.needsReleaseBuild, .ownThreads) struct RouteAccessTests {
     private enum Need { case nothing, token, read, write, readAndWrite, history, metrics, backup, admin }
 
     private struct Sample {

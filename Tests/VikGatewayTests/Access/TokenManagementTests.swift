@@ -141,14 +141,16 @@ import VikWire
         }
     }
 
-    @Test(arguments: [
-        (#"{"name":"a.b","allow":[]}"#, 400), (#"{"name":"","allow":[]}"#, 400), (#"{"name":"a"}"#, 400),
-        (#"{"name":"a","allow":["read"]}"#, 400), (#"{"name":"a","allow":["root"]}"#, 400),
-        (#"{"name":"a","allow":["read:a/*"]}"#, 400), (#"{"name":"a","allow":["read:100%"]}"#, 400),
-        (#"{"name":"a","allow":\#((0...64).map { "read:\($0)/" })}"#, 413),
-        (#"{"name":"a","allow":["read:\#(String(repeating: "x", count: 4_097))"]}"#, 413),
-        (#"{"name":"admin","allow":[]}"#, 409),
-    ])
+    @Test(
+        .needsReleaseBuild,
+        arguments: [
+            (#"{"name":"a.b","allow":[]}"#, 400), (#"{"name":"","allow":[]}"#, 400), (#"{"name":"a"}"#, 400),
+            (#"{"name":"a","allow":["read"]}"#, 400), (#"{"name":"a","allow":["root"]}"#, 400),
+            (#"{"name":"a","allow":["read:a/*"]}"#, 400), (#"{"name":"a","allow":["read:100%"]}"#, 400),
+            (#"{"name":"a","allow":\#((0...64).map { "read:\($0)/" })}"#, 413),
+            (#"{"name":"a","allow":["read:\#(String(repeating: "x", count: 4_097))"]}"#, 413),
+            (#"{"name":"admin","allow":[]}"#, 409),
+        ])
     func anInvalidTokenIsNotCreated(body: String, status: Int) throws {
         try TokenNode.run { node throws in
             #expect(try node.status("POST", "/auth/tokens", body, as: node.admin) == status)
@@ -213,10 +215,12 @@ import VikWire
         }
     }
 
-    @Test(arguments: [
-        ("Accept: */*", true), ("Sec-Fetch-Site: same-origin", false), ("X-Requested-With: vikdb", false),
-        ("Upgrade-Insecure-Requests: 1", false),
-    ])
+    @Test(
+        .needsReleaseBuild,
+        arguments: [
+            ("Accept: */*", true), ("Sec-Fetch-Site: same-origin", false), ("X-Requested-With: vikdb", false),
+            ("Upgrade-Insecure-Requests: 1", false),
+        ])
     func basicIsOfferedExceptToBrowsers(header: String, isOffered: Bool) throws {
         try TokenNode.run { node in
             let challenge = try #require(
@@ -237,7 +241,9 @@ import VikWire
         }
     }
 
-    @Test(arguments: ["off", "observe", "enforce"]) func auditLogNamesOnlyAProvenTokenAsTheActor(mode: String) throws {
+    @Test(.needsReleaseBuild, arguments: ["off", "observe", "enforce"]) func auditLogNamesOnlyAProvenTokenAsTheActor(
+        mode: String
+    ) throws {
         try TokenNode.run(mode: mode) { node in
             for (key, token) in [("a", "admin.wrong"), ("b", node.admin), ("c", TokenNode.root)] {
                 try node.send("PUT", "/raw/" + key, "", as: token)

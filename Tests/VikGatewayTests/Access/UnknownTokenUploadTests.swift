@@ -2,7 +2,7 @@ import Testing
 import VikTestSupport
 
 @Suite(.ownThreads) struct UnknownTokenUploadTests {
-    @Test(arguments: ["Content-Length: 1000000", "Transfer-Encoding: chunked"])
+    @Test(.needsReleaseBuild, arguments: ["Content-Length: 1000000", "Transfer-Encoding: chunked"])
     func largeUploadWithAnUnknownTokenIsRejectedBeforeItsBody(framing: String) throws {
         try TokenNode.run { tokens in
             let deleted = try tokens.create("former", "admin")

@@ -43,7 +43,7 @@ import VikTestSupport
     }
 
     /// Ten thousand requests in one go are answered in order, while the client closes its side.
-    @Test func pipelinedRequestsGetTheirResponsesInOrder() async throws {
+    @Test(.needsReleaseBuild) func pipelinedRequestsGetTheirResponsesInOrder() async throws {
         try await GatewayHarness.run { gateway in
             let client = gateway.client()
             let requests = (0..<10_000).map { number in

@@ -124,7 +124,7 @@ import VikWire
 
     /// Clients that request a lot and read nothing. The node buffers a bounded amount for them, keeps serving small
     /// responses, and resumes large ones once they disconnect.
-    @Test func unreadResponsesBlockLargeResponsesButNotSmallOnes() async throws {
+    @Test(.needsReleaseBuild) func unreadResponsesBlockLargeResponsesButNotSmallOnes() async throws {
         var options = GatewayOptions()
         // Room for exactly two pages.
         options.maxUnsentBytes = 9 << 20
@@ -152,7 +152,7 @@ import VikWire
     }
 
     /// The same, with a client at another address: it gets its responses, and one of the stalled clients is evicted.
-    @Test func unreadResponsesDoNotBlockOtherAddresses() async throws {
+    @Test(.needsReleaseBuild) func unreadResponsesDoNotBlockOtherAddresses() async throws {
         var options = GatewayOptions()
         options.maxUnsentBytes = 9 << 20
         options.writeTimeout = .hours(1)
@@ -238,7 +238,7 @@ import VikWire
         #expect(pages.admit(9, of: sources[1]) == true)
     }
 
-    @Test func largestValueAndBatchAreAcceptedAndLargerOnesRejected() async throws {
+    @Test(.needsReleaseBuild) func largestValueAndBatchAreAcceptedAndLargerOnesRejected() async throws {
         try await GatewayHarness.run { gateway in
             let value = [UInt8](repeating: 0xFF, count: 1 << 20)
             let text = base64(value)

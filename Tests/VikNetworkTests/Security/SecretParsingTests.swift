@@ -70,7 +70,7 @@ import VikTestSupport
     }
 
     /// A file has one secret per line.
-    @Test func acceptedFuzzedFilesHaveOneSecretPerLine() {
+    @Test(.needsReleaseBuild) func acceptedFuzzedFilesHaveOneSecretPerLine() {
         let samples = [
             Self.base64, Self.urlSafe, Self.hex, "\(Self.base64)\n\n\(Self.short)==\n",
             " \t\(Self.hex.uppercased())\r\n",

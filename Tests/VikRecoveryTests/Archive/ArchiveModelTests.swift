@@ -4,7 +4,7 @@ import VikTestSupport
 import VikWire
 
 /// Archivers under faults, against a model that knows every state.
-@Suite struct ArchiveModelTests {
+@Suite(.needsReleaseBuild) struct ArchiveModelTests {
     private static let seeds = Seeds.list(Seeds.isExhaustive ? 24 : 6)
 
     @Test(arguments: seeds) func everyListedStateIsRestoredExactly(seed: UInt64) throws {

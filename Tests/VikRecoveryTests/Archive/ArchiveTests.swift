@@ -13,7 +13,7 @@ import VikWire
         #expect(throws: ArchiveError.self) { try harness.restore(point) }?.description ?? ""
     }
 
-    @Test func anIdleClusterAddsNoFilesInADay() throws {
+    @Test(.needsReleaseBuild) func anIdleClusterAddsNoFilesInADay() throws {
         try withArchive { harness in
             harness.options = ArchiveOptions()
             harness.start()

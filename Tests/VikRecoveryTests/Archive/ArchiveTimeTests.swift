@@ -66,7 +66,7 @@ import VikWire
         }
     }
 
-    @Test(arguments: Seeds.list(Seeds.isExhaustive ? 40 : 10))
+    @Test(.needsReleaseBuild, arguments: Seeds.list(Seeds.isExhaustive ? 40 : 10))
     func nodeAndArchiveAgreeOnEverySecond(seed: UInt64) throws {
         try withArchive(seed: seed) { harness in
             try storeBackup(harness)

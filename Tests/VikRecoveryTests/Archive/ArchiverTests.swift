@@ -145,7 +145,7 @@ import VikWire
         }
     }
 
-    @Test func storageThatRejectsDeletionsCostsOneReadOfABackupPerBackup() throws {
+    @Test(.needsReleaseBuild) func storageThatRejectsDeletionsCostsOneReadOfABackupPerBackup() throws {
         try withArchive { harness in
             harness.options.reviewInterval = .seconds(1)
             harness.rejectsDeletions = true

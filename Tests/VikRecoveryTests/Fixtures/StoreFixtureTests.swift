@@ -62,7 +62,7 @@ struct StoreFixtureTests {
         }
     }
 
-    @Test(arguments: FixtureStore.names)
+    @Test(.needsReleaseBuild, arguments: FixtureStore.names)
     func itIsWrittenOn(_ name: String) throws {
         let fixture = try FixtureStore(name)
         try withTemporaryDirectory { directory in

@@ -9,7 +9,7 @@ import VikWire
 ///
 /// Opening the store and reading everything must either fail with an error that names the file, or succeed with the
 /// right contents. `vikdb check` must find whatever a node finds.
-struct StoreCorruptionTests {
+@Suite(.needsReleaseBuild) struct StoreCorruptionTests {
     private static let store = Result { try SmallStore() }
     private static let names = [
         "wal/00000001.log", "wal/00000002.log", "wal/hard-state", "wal/store-id", "tables/000002.sst",

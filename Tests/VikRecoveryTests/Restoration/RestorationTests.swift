@@ -165,7 +165,7 @@ import VikWire
     }
 
     /// After a crash at any call, no node starts on a partial store, and the restore can be run again.
-    @Test(arguments: MemoryFileSystem.Keep.allCases)
+    @Test(.needsReleaseBuild, arguments: MemoryFileSystem.Keep.allCases)
     func restoreCrashesAtEveryCall(keep: MemoryFileSystem.Keep) throws {
         let source = try LastMember()
         let expected = try source.backedUp
@@ -205,7 +205,7 @@ import VikWire
     }
 
     /// A cluster's stores are finished one at a time, and a run that is interrupted between them can be retried.
-    @Test func restoreOfAClusterCrashesAtEveryCall() throws {
+    @Test(.needsReleaseBuild) func restoreOfAClusterCrashesAtEveryCall() throws {
         let source = try LastMember()
         let expected = try source.backedUp
         let places = (1...3).map { Self.place($0, address: "host\($0):7000") }
@@ -274,7 +274,7 @@ import VikWire
     }
 
     /// A crash leaves the old member as it was, or a store on which no node starts before the recovery is finished.
-    @Test(arguments: MemoryFileSystem.Keep.allCases)
+    @Test(.needsReleaseBuild, arguments: MemoryFileSystem.Keep.allCases)
     func recoveryCrashesAtEveryCall(keep: MemoryFileSystem.Keep) throws {
         let source = try LastMember()
         var random = SplitMix64(seed: 1)

@@ -249,7 +249,7 @@ struct CursorTests {
     }
 
     /// Memtables, tables of level 0 and levels, with versions of the same keys in each.
-    @Test func merges() throws {
+    @Test(.needsReleaseBuild) func merges() throws {
         try walk(seeds: 20) { random in
             let engine = try engine {
                 $0.level0MergeTables = 3

@@ -6,7 +6,7 @@ import VikTestSupport
 import VikWire
 
 /// Crashes after every file system call (invariants 18 and 34).
-struct EngineCrashTests {
+@Suite(.needsReleaseBuild) struct EngineCrashTests {
     /// Overwrites and deletes keys, with flushes and merges in between. Stops at the first error.
     private static func workload(_ engine: Engine, _ log: inout TestLog, rounds: Int = 6) throws {
         for round in 0..<rounds {

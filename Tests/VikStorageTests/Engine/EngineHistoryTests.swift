@@ -15,7 +15,9 @@ struct EngineHistoryTests {
 
     private func oldest(_ engine: Engine) -> LogIndex { engine.oldestIndex(in: engine.view()) }
 
-    @Test(arguments: Seeds.list(4)) func everyStateSurvivesFlushesMergesAndRestarts(seed: UInt64) throws {
+    @Test(.needsReleaseBuild, arguments: Seeds.list(4)) func everyStateSurvivesFlushesMergesAndRestarts(seed: UInt64)
+        throws
+    {
         var log = try HistoryLog(seed: seed)
         for _ in 0..<3 {
             let engine = try open()
@@ -25,7 +27,9 @@ struct EngineHistoryTests {
         }
     }
 
-    @Test(arguments: Seeds.list(12)) func historyStaysWithinItsSizeAndRevivesNoKey(seed: UInt64) throws {
+    @Test(.needsReleaseBuild, arguments: Seeds.list(12)) func historyStaysWithinItsSizeAndRevivesNoKey(seed: UInt64)
+        throws
+    {
         let maxBytes = 1_500 + 500 * (seed % 6)
         var log = try HistoryLog(seed: seed)
         let engine = try open(.tinyWithHistory(maxBytes: maxBytes, maxTables: 2 + Int(seed % 4)))
@@ -39,7 +43,8 @@ struct EngineHistoryTests {
         #expect(previous > 0)
     }
 
-    @Test(arguments: MemoryFileSystem.Keep.sampled) func historyIsCorrectAfterACrashAtAnyFileOperation(
+    @Test(.needsReleaseBuild, arguments: MemoryFileSystem.Keep.sampled)
+    func historyIsCorrectAfterACrashAtAnyFileOperation(
         keep: MemoryFileSystem.Keep
     )
         throws

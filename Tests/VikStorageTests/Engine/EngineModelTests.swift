@@ -43,7 +43,7 @@ struct EngineModelTests {
         return options
     }
 
-    @Test(.ownThreads) func sameAnswersUnderAnyOptions() {
+    @Test(.needsReleaseBuild, .ownThreads) func sameAnswersUnderAnyOptions() {
         let count = getenv("VIK_MODEL_SEEDS").flatMap { Int(String(cString: $0)) } ?? Self.defaultSeeds
         let isReplay = getenv("VIK_SEED") != nil
         var covered = ModelCoverage()

@@ -295,7 +295,7 @@ struct EngineTests {
         #expect(try fileSystem.list("/db").filter { $0.hasSuffix(".sst") }.count == 1)
     }
 
-    @Test func aPageStepsOverABoundedNumberOfTombstones() throws {
+    @Test(.needsReleaseBuild) func aPageStepsOverABoundedNumberOfTombstones() throws {
         let engine = try Engine.open { $0.memtableMaxBytes = 32 << 20 }
         var log = TestLog()
         func key(_ number: Int) -> [UInt8] { [UInt8(number >> 16), UInt8(number >> 8 & 255), UInt8(number & 255)] }
@@ -316,7 +316,7 @@ struct EngineTests {
     }
 
     /// However many versions a key has, a search skips them, and the page makes progress.
-    @Test func aHotKeyDoesNotHoldUpARange() throws {
+    @Test(.needsReleaseBuild) func aHotKeyDoesNotHoldUpARange() throws {
         let engine = try Engine.open { $0.memtableMaxBytes = 64 << 20 }
         let payload = Command.put(key: [5], value: [1])
         let other = Command.put(key: [6], value: [2])

@@ -20,7 +20,9 @@ struct HistoryLimitTests {
     }
 
     /// Keys are written in bursts, so that merges discard values that were overwritten at very different times.
-    @Test(arguments: Seeds.list(16)) func newestStatesThatFillHalfTheLimitStayReadable(seed: UInt64) throws {
+    @Test(.needsReleaseBuild, arguments: Seeds.list(16)) func newestStatesThatFillHalfTheLimitStayReadable(seed: UInt64)
+        throws
+    {
         let maxBytes = 20_000
         var options = EngineOptions.tinyWithHistory(maxBytes: UInt64(maxBytes), maxTables: [3, 32][Int(seed % 2)])
         options.level0MergeTables = 2 + Int(seed % 5)

@@ -7,7 +7,7 @@ import VikTestSupport
 import VikWire
 
 /// Merges that are divided into key ranges.
-@Suite struct ParallelMergeTests {
+@Suite(.needsReleaseBuild) struct ParallelMergeTests {
     private func open(_ disk: MemoryFileSystem, onThreads: Bool, historyBytes: UInt64 = 1 << 30) throws -> Engine {
         var options = EngineOptions.tinyWithHistory(maxBytes: historyBytes, maxTables: 8)
         options.blockBytes = 64

@@ -51,7 +51,7 @@ struct ReclaimTests {
         case oneByOne, inBatches, backwards, whileWriting
     }
 
-    @Test(arguments: Way.allCases, BlockCompression.allCases)
+    @Test(.needsReleaseBuild, arguments: Way.allCases, BlockCompression.allCases)
     func whatIsDeletedGivesTheDiskBack(way: Way, compression: BlockCompression) throws {
         let fileSystem = MemoryFileSystem()
         var options = Self.options()
@@ -267,7 +267,7 @@ struct ReclaimTests {
         try expectEqual(engine, log.model)
     }
 
-    @Test func overwritingAgainAndAgainStaysBounded() throws {
+    @Test(.needsReleaseBuild) func overwritingAgainAndAgainStaysBounded() throws {
         let engine = try Engine.open(directory: "/db", fileSystem: MemoryFileSystem(), options: Self.options())
         var log = TestLog()
         try Self.fill(&log, engine)
@@ -397,7 +397,7 @@ struct ReclaimTests {
         #expect(engine.statistics.tableBytes < full * 6 / 10)
     }
 
-    @Test func smallFlushesAreCombinedIfLevel0CannotBeMergedDown() throws {
+    @Test(.needsReleaseBuild) func smallFlushesAreCombinedIfLevel0CannotBeMergedDown() throws {
         let fileSystem = MemoryFileSystem()
         var options = Self.options()
         options.space = SpaceBudget(reserve: 160_000)

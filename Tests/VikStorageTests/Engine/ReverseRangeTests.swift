@@ -111,7 +111,7 @@ struct ReverseRangeTests {
         #expect(try page([4, 0], [], 10, 1_000) == ([], nil))
     }
 
-    @Test func aPageStepsOverABoundedNumberOfTombstones() throws {
+    @Test(.needsReleaseBuild) func aPageStepsOverABoundedNumberOfTombstones() throws {
         let engine = try open { $0.memtableMaxBytes = 32 << 20 }
         var log = TestLog()
         func key(_ number: Int) -> [UInt8] { [UInt8(number >> 16), UInt8(number >> 8 & 255), UInt8(number & 255)] }
@@ -132,7 +132,7 @@ struct ReverseRangeTests {
     }
 
     /// However many versions a key has, two searches skip them, and the page makes progress.
-    @Test func aHotKeyDoesNotHoldUpARange() throws {
+    @Test(.needsReleaseBuild) func aHotKeyDoesNotHoldUpARange() throws {
         let engine = try open { $0.memtableMaxBytes = 64 << 20 }
         let payload = Command.put(key: [5], value: [1])
         let other = Command.put(key: [4], value: [2])

@@ -8,7 +8,7 @@ import VikWire
 
 /// A crash, a failed call or a full disk at every call while a snapshot is received and installed. The result is the
 /// old state or the new one, and never a mix (invariants 23 and 34).
-struct SnapshotCrashTests {
+@Suite(.needsReleaseBuild) struct SnapshotCrashTests {
     /// The snapshot's state: some keys of the old state with other values, and some new ones.
     private struct Snapshot {
         var log = TestLog()

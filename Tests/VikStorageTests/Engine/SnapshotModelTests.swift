@@ -7,7 +7,7 @@ import VikWire
 
 /// Snapshots of random states are read, received and installed during flushes and merges.
 struct SnapshotModelTests {
-    @Test func snapshotsMatchAModel() throws {
+    @Test(.needsReleaseBuild) func snapshotsMatchAModel() throws {
         var covered: [String: Int] = [:]
         for seed in Seeds.list(60) {
             do {

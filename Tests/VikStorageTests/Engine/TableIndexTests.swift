@@ -78,7 +78,7 @@ import VikWire
     }
 
     /// The index leaves out shared prefixes and most trailers, so keys that are prefixes of each other are hardest.
-    @Test(arguments: 0..<10 as Range<UInt64>, [0, 1 << 20])
+    @Test(.needsReleaseBuild, arguments: 0..<10 as Range<UInt64>, [0, 1 << 20])
     func searchesAgreeWithASortedList(seed: UInt64, budget: Int) throws {
         var random = SplitMix64(seed: seed)
         func anyKey() -> String {

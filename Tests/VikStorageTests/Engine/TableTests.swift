@@ -47,7 +47,7 @@ struct TableTests {
     }
 
     /// Blocks of one or two keys, keys that are prefixes of one another, and searches for keys in between.
-    @Test func searchesFindTheRightBlock() throws {
+    @Test(.needsReleaseBuild) func searchesFindTheRightBlock() throws {
         var options = EngineOptions()
         options.memtableMaxBytes = EngineOptions.minMemtableBytes
         options.blockBytes = 64

@@ -19,7 +19,7 @@ import VikWire
         var removals = 0
     }
 
-    @Test func whatWasSyncedSurvivesRandomCrashes() throws {
+    @Test(.needsReleaseBuild) func whatWasSyncedSurvivesRandomCrashes() throws {
         var coverage = Coverage()
         let seeds = Seeds.list(300)
         for seed in seeds { try crashAtRandom(seed, &coverage) }
@@ -127,7 +127,7 @@ import VikWire
     }
 
     /// Interrupts one script after each of its calls, and loses none, some or all of the unsynced data.
-    @Test(arguments: MemoryFileSystem.Keep.allCases)
+    @Test(.needsReleaseBuild, arguments: MemoryFileSystem.Keep.allCases)
     func aCrashAfterEachCallLosesNothingSynced(keep: MemoryFileSystem.Keep) throws {
         var generator = SplitMix64(seed: Seeds.list(1)[0])
         var isComplete = false

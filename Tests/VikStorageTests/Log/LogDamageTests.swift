@@ -30,7 +30,7 @@ import VikWire
     }
 
     /// Without the mark of a clean close, damage in the last group is taken for a torn write. Earlier damage never is.
-    @Test func aFlippedBitBeforeTheLastGroupIsNeverTakenForATornWrite() throws {
+    @Test(.needsReleaseBuild) func aFlippedBitBeforeTheLastGroupIsNeverTakenForATornWrite() throws {
         let (image, entries, synced) = try makeLog(isClosed: false)
         let name = "00000003.log"
         var torn = 0

@@ -272,7 +272,7 @@ import VikWire
     }
 
     /// The directory never takes more than a hundredth of what is appended.
-    @Test(arguments: Seeds.list(4)) func theDirectoryStaysSmall(seed: UInt64) throws {
+    @Test(.needsReleaseBuild, arguments: Seeds.list(4)) func theDirectoryStaysSmall(seed: UInt64) throws {
         let kept = 12 << 10
         let bound = 96 << 10
         let fileSystem = MemoryFileSystem()

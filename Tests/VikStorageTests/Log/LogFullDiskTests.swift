@@ -51,7 +51,7 @@ import VikWire
 
     /// Another leader's entry replaces the rejected ones. Its record ends exactly where one of theirs begins. That
     /// stale record must never be read as its successor, despite any error or crash in between.
-    @Test(arguments: MemoryFileSystem.Keep.allCases)
+    @Test(.needsReleaseBuild, arguments: MemoryFileSystem.Keep.allCases)
     func whatWasRejectedNeverFollowsOtherEntries(keep: MemoryFileSystem.Keep) throws {
         var random = SplitMix64(seed: 3)
         var lengths: Set<LogIndex> = []

@@ -44,7 +44,7 @@ import VikWire
 
     /// Where the first write to a block costs more, zeros are written ahead of the records. This would not pay off
     /// after a large batch of records.
-    @Test func recordsOverwriteZeros() throws {
+    @Test(.needsReleaseBuild) func recordsOverwriteZeros() throws {
         for (count, expected) in [(10, 2...3), (300, 100...100)] {
             let disk = ExtentRecorder()
             let (store, _) = try openLog(disk, segmentBytes: 32 << 20)

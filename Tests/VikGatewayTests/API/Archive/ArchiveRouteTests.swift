@@ -35,7 +35,7 @@ import VikWire
         }
     }
 
-    @Test func theLagGrowsOnlyWhileAWriteIsNotArchived() throws {
+    @Test(.needsReleaseBuild) func theLagGrowsOnlyWhileAWriteIsNotArchived() throws {
         try withNode { node in
             let version = try node.put("k", "1")
             let cluster = try page(node).clusterID

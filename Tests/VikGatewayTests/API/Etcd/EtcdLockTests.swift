@@ -82,7 +82,7 @@ import VikWire
         }
     }
 
-    @Test func writesToDataWithTheLocksNameDoNotMakeItsTakerStartOver() throws {
+    @Test(.needsReleaseBuild) func writesToDataWithTheLocksNameDoNotMakeItsTakerStartOver() throws {
         try withNode { node throws in
             try node.put("a", "data")
             try post(node, "lease/grant", #"{"TTL":600,"ID":5}"#)
@@ -115,7 +115,7 @@ import VikWire
         }
     }
 
-    @Test func waiterThatLeavesTakesItsTicketAlong() throws {
+    @Test(.needsReleaseBuild) func waiterThatLeavesTakesItsTicketAlong() throws {
         try withNode { node throws in
             try node.write("PUT", "/raw/a?ttl=600", "a native holder")
             let gone = try request(node, lease: 5, thenWaiters: 1)
@@ -145,7 +145,9 @@ import VikWire
         }
     }
 
-    @Test(arguments: ["PUT", "DELETE"]) func holderMayChangeTheKeyWithTheLocksName(method: String) throws {
+    @Test(.needsReleaseBuild, arguments: ["PUT", "DELETE"]) func holderMayChangeTheKeyWithTheLocksName(method: String)
+        throws
+    {
         try withNode { node throws in
             _ = key(try request(node, lease: 5, thenWaiters: 0))
             try node.write(method, "/raw/a", method == "PUT" ? "data" : nil)
@@ -157,7 +159,7 @@ import VikWire
         }
     }
 
-    @Test func tokenWithoutTheRightsGetsNeitherALeaseNorATicket() throws {
+    @Test(.needsReleaseBuild) func tokenWithoutTheRightsGetsNeitherALeaseNorATicket() throws {
         try TokenNode.run { node throws in
             let token = try node.create("app", "read:b", "write:b")
             #expect(try node.status("POST", "/v3/lock/lock", #"{"name":"YQ=="}"#, as: token) == 403)

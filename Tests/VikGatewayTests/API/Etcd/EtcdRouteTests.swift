@@ -24,7 +24,7 @@ import VikWire
         return watch
     }
 
-    @Test(arguments: [(0, 25), (2, 2), (10, 10), (12, 12), (25, 25), (26, 25)], [1, 2])
+    @Test(.needsReleaseBuild, arguments: [(0, 25), (2, 2), (10, 10), (12, 12), (25, 25), (26, 25)], [1, 2])
     func rangeOfSeveralPagesHasOneResponseAndTheWholeCount(limit: (sent: Int, keys: Int), order: Int) throws {
         var limits = GatewayLimits()
         limits.maxRangeLimit = 10
@@ -95,7 +95,9 @@ import VikWire
         }
     }
 
-    @Test(arguments: ["7", "9007199254740993", "-1"]) func chosenLeaseIDIsKeptUnderV3(id: String) throws {
+    @Test(.needsReleaseBuild, arguments: ["7", "9007199254740993", "-1"]) func chosenLeaseIDIsKeptUnderV3(id: String)
+        throws
+    {
         try withNode { node in
             let grant = #"{"TTL":600,"ID":"\#(id)"}"#
             #expect(try post(node, "lease/grant", grant)["ID"] as? String == id)
@@ -143,7 +145,7 @@ import VikWire
         }
     }
 
-    @Test func eachWatchOfARequestGetsItsOwnWholeMessages() throws {
+    @Test(.needsReleaseBuild) func eachWatchOfARequestGetsItsOwnWholeMessages() throws {
         try withNode { node in
             let others = #"}}{"create_request":{"key":"Yg=="}}{"create_request":{"key":"YQ==","range_end":"Yw==""#
             let watch = try watch(node, others)
@@ -199,7 +201,7 @@ import VikWire
         }
     }
 
-    @Test func previousValuesAreReadOnlyForTheWatchesThatAskForThem() throws {
+    @Test(.needsReleaseBuild) func previousValuesAreReadOnlyForTheWatchesThatAskForThem() throws {
         try withNode { node in
             for number in 0..<9 { try node.put("b\(number)", String(repeating: "x", count: 1 << 20)) }
             let second = #","prev_kv":true}}{"create_request":{"key":"Yg==","range_end":"Yw==""#
@@ -249,7 +251,7 @@ import VikWire
         }
     }
 
-    @Test func silentWatchIsReleasedWhenItsClientLeaves() throws {
+    @Test(.needsReleaseBuild) func silentWatchIsReleasedWhenItsClientLeaves() throws {
         try withNode { node in
             let watch = try watch(node, "")
             _ = watch.line()

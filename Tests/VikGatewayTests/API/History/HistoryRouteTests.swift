@@ -94,7 +94,7 @@ import VikWire
         }
     }
 
-    @Test func forgettingEndsNoWatchOfAnUntouchedKey() throws {
+    @Test(.needsReleaseBuild) func forgettingEndsNoWatchOfAnUntouchedKey() throws {
         try withNode { node in
             let watch = node.watch("?key=quiet")
             _ = try watch.begin()
@@ -141,11 +141,13 @@ import VikWire
         }
     }
 
-    @Test(arguments: [
-        "/history", "/history?key=", "/history?key=k&prefix=k", "/history/diff?key=k", "/history?key=k&since=5m",
-        "/history?key=k&since=2&at=1", "/raw/k?at=-1", "/raw/k?at=2027-02-30T00:00:00Z", "/raw/k?at=1&wait=1",
-        "/raw/k?at=99999999999999999999", "/history?key=k&since=2027-01-02T00:00:00Z&at=2027-01-01T00:00:00Z",
-    ])
+    @Test(
+        .needsReleaseBuild,
+        arguments: [
+            "/history", "/history?key=", "/history?key=k&prefix=k", "/history/diff?key=k", "/history?key=k&since=5m",
+            "/history?key=k&since=2&at=1", "/raw/k?at=-1", "/raw/k?at=2027-02-30T00:00:00Z", "/raw/k?at=1&wait=1",
+            "/raw/k?at=99999999999999999999", "/history?key=k&since=2027-01-02T00:00:00Z&at=2027-01-01T00:00:00Z",
+        ])
     func malformedRequestIsRejected(target: String) throws {
         try withNode { node throws in #expect(try get(node, target).status == 400) }
     }

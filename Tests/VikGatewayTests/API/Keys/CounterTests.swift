@@ -35,7 +35,9 @@ import VikWire
         }
     }
 
-    @Test(arguments: ["", "5\n", "+5", "-", "1.0", "9223372036854775807", String(repeating: "0", count: 21)])
+    @Test(
+        .needsReleaseBuild,
+        arguments: ["", "5\n", "+5", "-", "1.0", "9223372036854775807", String(repeating: "0", count: 21)])
     func valueThatCannotBeIncrementedRejectsTheWholeTransaction(value: String) throws {
         try withNode { node in
             try node.put("n", value)
@@ -58,7 +60,9 @@ import VikWire
         }
     }
 
-    @Test(arguments: ["increment=", "increment=1.5", "increment=9223372036854775808", "increment=1&lease=3"])
+    @Test(
+        .needsReleaseBuild,
+        arguments: ["increment=", "increment=1.5", "increment=9223372036854775808", "increment=1&lease=3"])
     func malformedIncrementIsRejected(query: String) throws {
         try withNode { node throws in #expect(try increment(node, query).code == "bad_request") }
     }

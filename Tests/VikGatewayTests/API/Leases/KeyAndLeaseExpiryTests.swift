@@ -69,7 +69,7 @@ import VikTestSupport
     }
 
     /// Many expire at once, and none is missed.
-    @Test func thousandsOfKeysWithTheSameTTLAllExpire() throws {
+    @Test(.needsReleaseBuild) func thousandsOfKeysWithTheSameTTLAllExpire() throws {
         try withManualClock { node, clock in
             for part in 0..<6 {
                 let keys = (0..<1_000).map { Data("\(part)/\($0)".utf8).base64EncodedString() }
@@ -143,24 +143,26 @@ import VikTestSupport
         }
     }
 
-    @Test(arguments: [
-        ("PUT", "/kv/YQ==", #"{"value":"MQ==","ttl":0}"#, "\"ttl\" is not a number of seconds"),
-        ("PUT", "/kv/YQ==", #"{"value":"MQ==","ttl":-1}"#, "\"ttl\" is not a number of seconds"),
-        ("PUT", "/kv/YQ==", #"{"value":"MQ==","ttl":"60"}"#, "\"ttl\" is not a number of seconds"),
-        ("PUT", "/kv/YQ==", #"{"value":"MQ==","ttl":999999999999999999999}"#, "\"ttl\" is not a number of seconds"),
-        ("PUT", "/kv/YQ==", #"{"value":"MQ==","ttl":60,"lease":7}"#, "are mutually exclusive"),
-        ("PUT", "/kv/YQ==", #"{"value":"MQ==","ttl":18446744073709551.999}"#, "\"ttl\" is not a number of seconds"),
-        ("PUT", "/raw/a?ttl=1.500h", "1", "\"ttl\" is not a number of seconds"),
-        ("PUT", "/raw/a?ttl=60s", "1", "\"ttl\" is not a number of seconds"),
-        ("PUT", "/raw/a?ttl=.5", "1", "\"ttl\" is not a number of seconds"),
-        ("PUT", "/raw/a?ttl=60&keep_ttl=true", "1", "are mutually exclusive"),
-        ("PUT", "/raw/a?lease=0", "1", "\"lease\" is not the \"id\""),
-        ("PUT", "/raw/a?tttl=60", "1", "unknown parameter \"tttl\""),
-        ("POST", "/lease", "{}", "\"ttl\" is missing"),
-        ("POST", "/lease/renew", #"{"ids":[]}"#, "\"ids\" is missing or empty"),
-        ("POST", "/lease/renew", #"{"ids":["7"]}"#, "\"ids\"[0] is not the \"id\""),
-        ("DELETE", "/lease/seven", "", "not a valid lease \"id\""),
-    ])
+    @Test(
+        .needsReleaseBuild,
+        arguments: [
+            ("PUT", "/kv/YQ==", #"{"value":"MQ==","ttl":0}"#, "\"ttl\" is not a number of seconds"),
+            ("PUT", "/kv/YQ==", #"{"value":"MQ==","ttl":-1}"#, "\"ttl\" is not a number of seconds"),
+            ("PUT", "/kv/YQ==", #"{"value":"MQ==","ttl":"60"}"#, "\"ttl\" is not a number of seconds"),
+            ("PUT", "/kv/YQ==", #"{"value":"MQ==","ttl":999999999999999999999}"#, "\"ttl\" is not a number of seconds"),
+            ("PUT", "/kv/YQ==", #"{"value":"MQ==","ttl":60,"lease":7}"#, "are mutually exclusive"),
+            ("PUT", "/kv/YQ==", #"{"value":"MQ==","ttl":18446744073709551.999}"#, "\"ttl\" is not a number of seconds"),
+            ("PUT", "/raw/a?ttl=1.500h", "1", "\"ttl\" is not a number of seconds"),
+            ("PUT", "/raw/a?ttl=60s", "1", "\"ttl\" is not a number of seconds"),
+            ("PUT", "/raw/a?ttl=.5", "1", "\"ttl\" is not a number of seconds"),
+            ("PUT", "/raw/a?ttl=60&keep_ttl=true", "1", "are mutually exclusive"),
+            ("PUT", "/raw/a?lease=0", "1", "\"lease\" is not the \"id\""),
+            ("PUT", "/raw/a?tttl=60", "1", "unknown parameter \"tttl\""),
+            ("POST", "/lease", "{}", "\"ttl\" is missing"),
+            ("POST", "/lease/renew", #"{"ids":[]}"#, "\"ids\" is missing or empty"),
+            ("POST", "/lease/renew", #"{"ids":["7"]}"#, "\"ids\"[0] is not the \"id\""),
+            ("DELETE", "/lease/seven", "", "not a valid lease \"id\""),
+        ])
     func invalidTTLsAndLeaseIDsAreRejected(_ method: String, _ target: String, _ body: String, _ message: String) throws
     {
         try withNode { node in

@@ -4,7 +4,7 @@ import VikTestSupport
 import VikWire
 
 /// Ranges with a separator, on a real node.
-@Suite(.ownThreads) struct FolderTests {
+@Suite(.needsReleaseBuild, .ownThreads) struct FolderTests {
     /// Follows `next_path`, and returns the keys and subfolders of each page in order.
     private func pages(_ node: WatchedNode, _ query: String) throws -> [[[UInt8]]] {
         var pages = [[[UInt8]]]()

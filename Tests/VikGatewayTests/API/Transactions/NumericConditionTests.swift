@@ -7,7 +7,7 @@ import VikTestSupport
         return try #require(node.client().request("POST", "/kv/txn", #"{"if":[\#(condition)],"then":[\#(then)]}"#))
     }
 
-    @Test(arguments: ["", #"{"op":"put","key":"Yg==","value":""}"#])
+    @Test(.needsReleaseBuild, arguments: ["", #"{"op":"put","key":"Yg==","value":""}"#])
     func countersCompareAsSignedNumbersAndAMissingKeyIsZero(operation: String) throws {
         try withNode { node throws in
             let cases: [(String?, String, String, Bool)] = [

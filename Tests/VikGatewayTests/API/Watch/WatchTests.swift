@@ -5,7 +5,7 @@ import VikTestSupport
 import VikWire
 
 /// Watchers, on a complete node.
-@Suite(.ownThreads) struct WatchTests {
+@Suite(.needsReleaseBuild, .ownThreads) struct WatchTests {
     @Test func eachEntryBecomesOneLineOfMatchingChanges() throws {
         try withNode { node in
             let all = node.watch("")

@@ -92,7 +92,7 @@ upgrade-check:
 	@scripts/prerequisites.sh test
 	@scripts/upgrade-check.sh $(COMMIT)
 
-# The simulator on all its fixed seeds, of which `make test` runs a sample, and CI the 220 that cover all its events.
+# The simulator on all its fixed seeds, of which `make test` runs a sample, and CI the 220 that its coverage check needs.
 SEEDS ?= 400
 simulation-check:
 	@scripts/prerequisites.sh build

@@ -3,7 +3,7 @@
 # once for each set of flags, and the machine code stays the same. Every other call goes to clang unchanged.
 set -euo pipefail
 
-readonly clang=${VIKDB_CLANG:?this is called through scripts/swift-build.sh}
+readonly clang=${VIKDB_CLANG:?scripts/release-settings.sh sets it}
 # BoringSSL's own headers rename its symbols with a pragma, which a precompiled header would lose.
 readonly headers=(algorithm array atomic iterator memory optional string_view type_traits utility)
 

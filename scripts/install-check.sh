@@ -60,7 +60,11 @@ blocks() {
 
 check_programs() {
     step "swift package experimental-install"
-    XDG_CONFIG_HOME=$work "$swift" package --no-color-diagnostics experimental-install --product vikdb
+    (
+        # shellcheck source=scripts/release-settings.sh
+        source scripts/release-settings.sh
+        XDG_CONFIG_HOME=$work "$swift" package "${release_flags[@]}" experimental-install --product vikdb
+    )
     start_cluster "$work/swiftpm/bin/vikdb"
 
     step "make deb, with the programs of make build"

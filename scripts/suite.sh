@@ -9,15 +9,22 @@ cd "$(dirname "$0")/.."
 readonly name=${1:?usage: scripts/suite.sh NAME}
 readonly swift=${SWIFT:-swift}
 
-# Prints every file that may have a matching test: its target, suite or function contains the last word of one of the
-# filter's alternatives. For other regular expressions, that is every file.
+# Prints every file that may have a test for one alternative of the filter: its target, suite or function contains the
+# alternative's last word.
+files_for() {
+    local path=${1%%(*} targets=(Tests/*Tests)
+    path=${path%/}
+    local first=${path%%[./]*} last=${path##*[./]}
+    if [[ $first == *Tests && -d Tests/$first ]]; then targets=("Tests/$first"); fi
+    find "${targets[@]}" -name '*.swift' -regex "Tests/[^/]*${last}[^/]*/.*"
+    grep -rlE --include '*.swift' "\b(struct|class|enum|extension|func) \w*$last" "${targets[@]}" || true
+}
+
+# For a regular expression that is more than a list of names, every file may match.
 find_files() {
-    local word words=('')
-    if [[ $name =~ ^[[:alnum:]_./\|]+$ ]]; then IFS='|' read -ra words <<<"$name"; fi
-    for word in "${words[@]##*[./]}"; do
-        find Tests/*Tests -name '*.swift' -regex "Tests/[^/]*${word}[^/]*/.*"
-        grep -rlE --include '*.swift' "\b(struct|class|enum|extension|func) \w*$word" Tests/*Tests || true
-    done | sort -u
+    local alternative alternatives=('') plain='^([[:alnum:]_./]+(\([[:alnum:]_:]*\))?\|?)+$'
+    if [[ $name =~ $plain ]]; then IFS='|' read -ra alternatives <<<"$name"; fi
+    for alternative in "${alternatives[@]}"; do files_for "$alternative"; done | sort -u
 }
 
 no_match() {

@@ -1,9 +1,7 @@
 import Testing
 import VikNode
-import VikService
 import VikSimulator
 import VikTestSupport
-import VikWire
 
 /// Events that few random seeds reach. Each test forces one, whatever its seed, while all of the simulator's checks
 /// apply.
@@ -32,25 +30,11 @@ import VikWire
         #expect(simulation.coverage[.snapshotsInstalled] == 1)
     }
 
-    @Test(arguments: seeds) func writesWithATTLAreThrottledWhileExpiryIsBehind(seed: UInt64) throws {
-        var profile = SimulationProfile(seed: seed, nodeCount: 3)
-        profile.hasSlowJobs = false
-        // Expiring 400 keys then takes at least 1.6 s.
-        profile.nodeOptions.maxRecordsPerEntry = 2
-        profile.syncTime = 8_000...9_000
-        let simulation = Simulation(profile)
-        let leader = try #require(simulation.startCluster())
-        _ = simulation.awaitOutcome(of: simulation.put((0..<400).map { "old \($0)" }, ttl: .seconds(1), at: leader))
-        // Expiry is overdue once it is 0.5 s late.
-        simulation.run(for: 1_800_000)
-
-        for batch in 0..<2 { _ = simulation.put((0..<20).map { "new \(batch) \($0)" }, ttl: .seconds(1), at: leader) }
-        simulation.run(for: 1_000_000)
-        let metrics = try #require(simulation.metrics(of: leader))
-        simulation.finish()
-
+    @Test(.ownThreads, .needsReleaseBuild, arguments: seeds)
+    func promisesHoldAndWritesAreThrottledWhileExpiryIsBehind(seed: UInt64) {
+        let simulation = Simulation.runWithExpiryBacklog(seed: seed)
         #expect(simulation.violation == nil)
-        #expect(metrics.throttledWrites > 0)
+        #expect(simulation.coverage[.throttledWrites] > 0)
     }
 
     @Test(.ownThreads, .needsReleaseBuild, arguments: seeds) func writesGet507WhileEveryDiskIsFull(seed: UInt64) {

@@ -1,4 +1,3 @@
-import VikGateway
 import VikNode
 import VikService
 import VikServiceTestSupport
@@ -33,15 +32,25 @@ extension Simulation {
         return simulation
     }
 
-    /// Runs a few clients that speak HTTP, with all their checks, while the only fault is that every disk fills up.
+    /// Runs clients that speak HTTP, with all their checks, while every disk fills up.
     package static func runWithFullDisks(seed: UInt64) -> Simulation {
-        var profile = SimulationProfile(httpSeed: seed)
-        let http = HTTPProfile(gateway: profile.http?.gateway ?? GatewayOptions(), fullDiskChance: 100)
-        profile.http = http
-        profile.faults = []
-        profile.nodeOptions.heldLevel = http.firstLevel
+        runHTTP(SimulationProfile(httpSeed: seed, clients: HTTPProfile(fullDiskChance: 100)))
+    }
+
+    /// Runs clients that speak HTTP, with all their checks of time, while expiry is behind.
+    package static func runWithExpiryBacklog(seed: UInt64) -> Simulation {
+        let clients = HTTPProfile(watchers: 2, bulkKeys: 2_000, isTimely: true, outrunsExpiry: true)
+        var profile = SimulationProfile(httpSeed: seed, clients: clients)
+        // Expiring the keys then takes more than 1.5 s.
+        profile.nodeOptions.maxRecordsPerEntry = 2
+        profile.syncTime = 1_500...1_600
+        profile.faultyTime = 3_000_000
+        return runHTTP(profile)
+    }
+
+    private static func runHTTP(_ profile: SimulationProfile) -> Simulation {
         let simulation = Simulation(profile)
-        HTTPWorkload(http, in: simulation).run()
+        if let http = profile.http { HTTPWorkload(http, in: simulation).run() }
         return simulation
     }
 

@@ -67,10 +67,6 @@ extension Simulation {
         nodes[position].process?.board.status
     }
 
-    package func metrics(of position: Int) -> NodeMetrics? {
-        nodes[position].process?.board.metrics
-    }
-
     /// Sets the node's `-cluster` for its next start.
     package func listFounders(_ founders: [Int], at position: Int) {
         nodes[position].listedFounders = founders.map { nodes[$0].address }
@@ -79,16 +75,6 @@ extension Simulation {
     /// Proposes a write of a fresh value at a node.
     package func put(_ key: String, at position: Int) -> UInt64 {
         issueWrite([key], client: .max, at: nodes[position])
-    }
-
-    /// Proposes one transaction that gives each key a fresh value and a TTL.
-    package func put(_ keys: [String], ttl: ClusterDuration, at position: Int) -> UInt64 {
-        let requestID = clients.makeRequestID()
-        let puts: [Transaction.Operation] = keys.enumerated().map { number, key in
-            .put(key: Array(key.utf8), value: SimulatedValue.bytes("\(requestID)-\(number)", padding: 0), .limited(ttl))
-        }
-        return issue(
-            .transaction(Transaction(then: puts), nil), client: .max, at: nodes[position], requestID: requestID)
     }
 
     package func get(_ key: String, at position: Int) -> UInt64 {

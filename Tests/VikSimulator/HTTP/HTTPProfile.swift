@@ -20,6 +20,8 @@ struct HTTPProfile: Sendable {
     var raisesLevel = false
     /// The chance, in percent, that a disk is filled to its reserve for a while.
     var fullDiskChance = 0
+    /// Whether the bulk writer sets TTLs again while its first keys are overdue.
+    var outrunsExpiry = false
     /// Whether the clients are those of ``TokenWorkload``.
     var usesTokens = false
 }
@@ -36,7 +38,9 @@ extension NodeOptions {
 
 extension SimulationProfile {
     /// The profile for a seed whose clients speak HTTP.
-    init(httpSeed seed: UInt64) {
+    ///
+    /// - Parameter clients: replaces the seed's clients, for a scenario. The run then has no faults.
+    init(httpSeed seed: UInt64, clients: HTTPProfile? = nil) {
         var random = SplitMix64(seed: seed ^ 0x6a7e_3a7e)
         self.init(seed: seed, nodeCount: [3, 3, 3, 3, 5, 1].randomElement(using: &random)!)
         func chance(_ percent: Int) -> Bool { Int.random(in: 0..<100, using: &random) < percent }
@@ -46,7 +50,7 @@ extension SimulationProfile {
         faultyTime = .random(in: 5_000_000...9_000_000, using: &random)
         pauseTime = 100_000...3_000_000
         faultPause = 400_000...1_500_000
-        http.isTimely = chance(65)
+        http.isTimely = clients?.isTimely ?? chance(65)
         if http.isTimely {
             faults = pick([.handOver], [.pause], [.crash, .stop, .pause, .handOver], [])
             if faults == [.handOver] { faultPause = 300_000...700_000 }
@@ -96,6 +100,10 @@ extension SimulationProfile {
             http.usesTokens = true
             http.firstLevel = .newest
         }
+        if let clients {
+            http = clients
+            faults = []
+        }
         http.gateway.adminAccess = .everyone
         for number in 1...nodeCount { http.gateway.browserRules.addHost(of: "node\(number):8080") }
         http.gateway.maxConnections = 600
@@ -113,7 +121,7 @@ extension SimulationProfile {
         nodeOptions.pinTimeout = 500
         nodeOptions.sweepInterval = 100
         nodeOptions.maxRecordsPerEntry = http.bulkKeys > 1_000 ? pick(8, 8, 1_000) : pick(20, 1_000)
-        // A backlog of expiry must also meet faults, in some of the seeds that CI runs.
+        // This lets a backlog of expiry meet faults, even in a small sample of seeds.
         if seed % 20 == 1 { nodeOptions.maxRecordsPerEntry = 8 }
         nodeOptions.maxApplyEntries = 64
         nodeOptions.minFreeBytes = pick(256 << 10, 1 << 20)

@@ -224,6 +224,7 @@ final class BulkWriter {
 
     func next() {
         round += 1
+        if workload.profile.outrunsExpiry, round <= 2 { return write(from: 0, .expiry) }
         // Few runs have many keys, and only those make expiry fall behind.
         let isBacklog = round == 1 && workload.profile.bulkKeys > 1_000
         let fate: Fate =
@@ -234,7 +235,10 @@ final class BulkWriter {
 
     private func write(from first: Int, _ fate: Fate) {
         guard first < workload.profile.bulkKeys else {
-            return workload.after(200_000...2_000_000) { [self] in
+            // The keys' TTL is 1 s, and expiry is overdue once it is 0.5 s late.
+            let pause: ClosedRange<UInt64> =
+                workload.profile.outrunsExpiry ? 1_700_000...1_700_000 : 200_000...2_000_000
+            return workload.after(pause) { [self] in
                 fate == .expiry || fate == .leases ? next() : delete()
             }
         }

@@ -9,6 +9,16 @@ cd "$(dirname "$0")/.."
 readonly name=${1:?usage: scripts/suite.sh NAME}
 readonly swift=${SWIFT:-swift}
 
+# In a list of names, parentheses belong to the names, as the tests print them. For any other regular expression, every
+# file may match.
+readonly list_of_names='^([[:alnum:]_./]+(\(([[:alnum:]_]+:)*\))?\|?)+$'
+alternatives=('')
+filter=$name
+if [[ $name =~ $list_of_names ]]; then
+    IFS='|' read -ra alternatives <<<"$name"
+    filter=${name//[()]/.}
+fi
+
 # Prints every file that may have a test for one alternative of the filter: its target, suite or function contains the
 # alternative's last word.
 files_for() {
@@ -20,19 +30,12 @@ files_for() {
     grep -rlE --include '*.swift' "\b(struct|class|enum|extension|func) \w*$last" "${targets[@]}" || true
 }
 
-# For a regular expression that is more than a list of names, every file may match.
-find_files() {
-    local alternative alternatives=('') plain='^([[:alnum:]_./]+(\([[:alnum:]_:]*\))?\|?)+$'
-    if [[ $name =~ $plain ]]; then IFS='|' read -ra alternatives <<<"$name"; fi
-    for alternative in "${alternatives[@]}"; do files_for "$alternative"; done | sort -u
-}
-
 no_match() {
     echo "No test matches $name. Name a suite or a test, as in make suite NAME=GatewayRangeTests" >&2
     exit 2
 }
 
-mapfile -t files < <(find_files)
+mapfile -t files < <(for alternative in "${alternatives[@]}"; do files_for "$alternative"; done | sort -u)
 [ ${#files[@]} -gt 0 ] || no_match
 mapfile -t programs < <(grep -ohE '\.needs\([^)]*' "${files[@]}" | cut -d '(' -f 2 | grep -oE '\w+' | sort -u)
 scripts/prerequisites.sh suite "${programs[@]}"
@@ -47,7 +50,7 @@ for product in "${products[@]}"; do "$swift" build --no-color-diagnostics --prod
 # Swift Testing's exit status if its filter leaves no test.
 readonly no_tests=69
 status=0
-VIK_SUITE=1 .build/debug/VikDBPackageTests.xctest --testing-library swift-testing --no-parallel --filter "$name" ||
+VIK_SUITE=1 .build/debug/VikDBPackageTests.xctest --testing-library swift-testing --no-parallel --filter "$filter" ||
     status=$?
 [ "$status" != "$no_tests" ] || no_match
 exit "$status"

@@ -47,7 +47,8 @@ package struct AllCommands: ParsableCommand {
                 ]),
             CommandGroup(
                 name: "Files",
-                subcommands: [CheckCommand.self, DumpCommand.self] + ClientCommands.credentials + [VersionCommand.self]),
+                subcommands: [CheckCommand.self, DumpCommand.self] + ClientCommands.credentials
+                    + [VersionCommand.self]),
         ],
         defaultSubcommand: Flags.self,
         // No short name: the library would find the "h" in any misspelled flag and print the help.

@@ -1,6 +1,8 @@
 """The README's examples, and the package's version."""
 
+import ast
 import contextlib
+import graphlib
 import os
 import re
 import signal
@@ -53,6 +55,17 @@ def test_the_example_test_passes(tmp_path):
 
 def test_the_package_has_the_servers_version():
     assert subprocess.check_output(["vikdb", "-version"], text=True).split() == ["vikdb", vikdb.__version__]
+
+
+def test_the_modules_do_not_import_each_other_in_a_cycle():
+    def imports(file):
+        for node in ast.walk(ast.parse(file.read_text(encoding="utf-8"))):
+            if isinstance(node, ast.ImportFrom) and node.level:
+                yield from [node.module] if node.module else (alias.name for alias in node.names)
+
+    graph = {file.stem: set(imports(file)) for file in (REPOSITORY / "clients/python/src/vikdb").glob("*.py")}
+    order = list(graphlib.TopologicalSorter(graph).static_order())
+    assert order.index("_sandbox") < order.index("_session")
 
 
 def test_sigterm_to_pytest_ends_the_fixtures_nodes(tmp_path):
@@ -232,5 +245,21 @@ def test_a_suites_own_cluster_stays_reachable_when_the_environment_names_it(db, 
 
         def test(shared, vikdb_cluster):
             assert shared.get("{key}").text == "2"
+        """
+    assert_suite_passes_and_spares_key(source, db, key, tmp_path)
+
+
+def test_a_client_that_is_diverted_from_explicit_endpoints_warns_and_names_both(db, key, tmp_path):
+    source = f"""
+        import os, vikdb
+        url = os.environ["VIKDB_ENDPOINTS"].split(",")[0]
+        implicit = vikdb.Client(timeout=60)
+
+        def test(vikdb_cluster, recwarn):
+            explicit = vikdb.Client(url, timeout=60)
+            for db in (implicit, explicit, explicit):
+                db.delete("{key}")
+            (message,) = [str(warning.message) for warning in recwarn]
+            assert url in message and vikdb_cluster.endpoints[0] in message
         """
     assert_suite_passes_and_spares_key(source, db, key, tmp_path)

@@ -6,10 +6,10 @@ import zlib
 import pytest
 
 import vikdb
+from vikdb._endpoint import Endpoint
 from vikdb._messages import Request, Response
 from vikdb._retry import Call
 from vikdb._route import LABEL_COUNT, Route, label
-from vikdb._settings import Endpoint
 
 A, B, C = (Endpoint("http", host, 80) for host in "abc")
 READ = Request("GET", "/kv/YQ")

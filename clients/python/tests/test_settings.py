@@ -1,6 +1,7 @@
 """Endpoints, tokens and TLS."""
 
 import os
+import pickle
 import shutil
 import ssl
 import subprocess
@@ -256,3 +257,12 @@ def test_large_values_and_blocks_work_over_tls_although_gevent_patches_late(secu
                 mirror.wait()
         """
     assert program(source, secure_node, key, AUTHORITY, *IDENTITY.values()).finish() == ""
+
+
+async def test_a_client_can_be_pickled_before_and_after_its_first_call(secure_node, key):
+    db = vikdb.Client(secure_node, ca_file=AUTHORITY, timeout=PATIENCE, **IDENTITY)
+    assert pickle.loads(pickle.dumps(db)).increment(key) == 1
+    with db.lock(key + "/lock"):
+        assert pickle.loads(pickle.dumps(db)).increment(key) == 2
+    async_db = vikdb.AsyncClient(secure_node, ca_file=AUTHORITY, timeout=PATIENCE, **IDENTITY)
+    assert await pickle.loads(pickle.dumps(async_db)).increment(key) == 3

@@ -41,7 +41,6 @@ class AsyncClient(Operations):
     ) -> None:
         settings = Settings(endpoints, timeout, Token(token, token_file), ca_file, cert_file, key_file, ssl_context)
         self._session = Session(settings, is_blocking=False)
-        super().__init__(self._session.router)
 
     @property
     def _router(self) -> Router:

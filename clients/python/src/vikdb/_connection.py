@@ -14,10 +14,10 @@ from typing import Any, TypeVar
 import h11
 
 from ._clock import now
+from ._endpoint import Endpoint
 from ._errors import Error
 from ._resolver import Address, Resolver
 from ._runtime import Runtime
-from ._settings import Endpoint
 
 T = TypeVar("T")
 

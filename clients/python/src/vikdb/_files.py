@@ -19,3 +19,8 @@ def read_text(path: FilePath, name: str) -> str:
     # PowerShell's `>` writes UTF-16.
     is_utf16 = data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
     return data.decode("utf-16" if is_utf16 else "utf-8-sig", "replace")
+
+
+def trim(text: str) -> str:
+    """Text from a file often has a line ending or a byte order mark."""
+    return text.lstrip("\ufeff").strip()

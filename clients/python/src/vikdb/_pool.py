@@ -3,7 +3,7 @@
 from collections import deque
 
 from ._connection import Connection
-from ._settings import Endpoint
+from ._endpoint import Endpoint
 
 MAX_IDLE_CONNECTIONS = 64
 

@@ -6,8 +6,8 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from ._clock import now
+from ._endpoint import Endpoint
 from ._runtime import Runtime
-from ._settings import Endpoint
 from ._threads import start_real_thread, unpatched
 
 Address = tuple[socket.AddressFamily, socket.SocketKind, int, str, Any]

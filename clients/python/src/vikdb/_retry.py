@@ -5,10 +5,10 @@ import secrets
 from dataclasses import dataclass
 
 from ._arguments import with_parameter
+from ._endpoint import Endpoint
 from ._errors import Error, Unavailable
 from ._messages import Request, Response
 from ._route import Route
-from ._settings import Endpoint
 
 MAX_SILENCE = 3.0
 # However short the timeout, a node is not given up for another sooner than this.

@@ -6,7 +6,7 @@ import socket
 import zlib
 from dataclasses import dataclass
 
-from ._settings import Endpoint
+from ._endpoint import Endpoint
 
 # Every number of nodes up to seven divides it.
 LABEL_COUNT = 420

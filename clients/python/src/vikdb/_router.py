@@ -6,6 +6,7 @@ from dataclasses import dataclass
 
 from ._clock import now
 from ._connection import Connection, Limit, lacks_descriptors, rejects_certificate
+from ._endpoint import Endpoint
 from ._errors import Unavailable
 from ._log import logger
 from ._messages import Request, Response
@@ -14,7 +15,7 @@ from ._resolver import Resolver
 from ._retry import MAX_SILENCE, Attempt, Call
 from ._route import Route
 from ._runtime import AsyncioRuntime, Runtime
-from ._settings import Endpoint, Settings
+from ._settings import Settings
 from ._turnstile import Lane, Turnstile
 
 

@@ -10,12 +10,9 @@ import socket
 import time
 import weakref
 from collections.abc import Coroutine
-from typing import TYPE_CHECKING, Any, Protocol, TypeVar
+from typing import Any, Protocol, TypeVar
 
 from ._turnstile import Lane, Turnstile
-
-if TYPE_CHECKING:
-    from ._keeper import LeaseKeeper
 
 T = TypeVar("T")
 
@@ -47,7 +44,7 @@ class AsyncioRuntime:
         # A turnstile belongs to one loop, but a client may outlive an `asyncio.run`, or be inherited by a fork.
         self._lanes = weakref.WeakKeyDictionary[asyncio.AbstractEventLoop, dict[Lane, Turnstile]]()
         self._locks = weakref.WeakValueDictionary[tuple[asyncio.AbstractEventLoop, bytes], Turnstile]()
-        self._due = weakref.WeakKeyDictionary[asyncio.AbstractEventLoop, "dict[LeaseKeeper, None]"]()
+        self._due = weakref.WeakKeyDictionary[asyncio.AbstractEventLoop, dict[Any, None]]()
 
     async def sleep(self, seconds: float) -> None:
         await asyncio.sleep(seconds)
@@ -71,7 +68,7 @@ class AsyncioRuntime:
         lanes = self._lanes.get(loop) or self._lanes.setdefault(loop, {})
         return lanes.get(lane) or lanes.setdefault(lane, Turnstile(lane.places))
 
-    def due_leases(self) -> "dict[LeaseKeeper, None]":
+    def due_leases(self) -> dict[Any, None]:
         """This loop's leases that wait for a renewal, in order of arrival."""
         return self._due.setdefault(asyncio.get_running_loop(), {})
 

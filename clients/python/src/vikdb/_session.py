@@ -1,5 +1,6 @@
 """Everything that the calls, watches and blocks of one client share."""
 
+import warnings
 import weakref
 from typing import Protocol
 
@@ -22,7 +23,7 @@ class Session:
         block_router: For the work of blocks, which runs on an asyncio loop.
     """
 
-    def __init__(self, settings: Settings, *, is_blocking: bool) -> None:
+    def __init__(self, settings: Settings, is_blocking: bool) -> None:
         self.router = Router(settings, BlockingRuntime() if is_blocking else AsyncioRuntime())
         self.block_router = self.router.for_another_thread() if is_blocking else self.router
         self.background = Background(self.block_router.close)
@@ -30,11 +31,15 @@ class Session:
         # Not a WeakSet, which cannot be copied while another thread adds to it.
         self._watches: set[weakref.ref[Stoppable]] = set()
 
+    def __reduce__(self) -> tuple[type["Session"], tuple[Settings, bool]]:
+        """A copy, as for a process pool, has the same settings and nothing else."""
+        return Session, (self.router.settings, self._is_blocking)
+
     @property
     def effective(self) -> "Session":
         """This session, unless a test's sandbox replaces it."""
         sandbox = self.router.settings.diverting_sandbox
-        return self if sandbox is None else sandbox.stand_in(self, self._copy)
+        return self if sandbox is None else sandbox.stand_in(self, self._make_stand_in)
 
     def track(self, watch: Stoppable) -> None:
         self._watches.add(weakref.ref(watch, self._watches.discard))
@@ -48,6 +53,15 @@ class Session:
         if _sandbox.current:
             _sandbox.current.close_stand_in(self)
 
-    def _copy(self, endpoints: list[str]) -> "Session":
+    def _make_stand_in(self, endpoints: list[str]) -> "Session":
+        if self.router.settings.has_explicit_endpoints:
+            given = ",".join(map(str, self.router.settings.endpoints))
+            warnings.warn(
+                f"this client was given {given}, but uses the test's nodes {','.join(endpoints)}: vikdb_cluster keeps "
+                "tests away from the cluster in VIKDB_ENDPOINTS, or the default one. For a second cluster, start a "
+                "vikdb.testing.Cluster",
+                RuntimeWarning,
+                stacklevel=1,
+            )
         settings = Settings(endpoints, self.router.timeout, Token(None, None), None, None, None, None)
         return Session(settings, is_blocking=self._is_blocking)

@@ -4,57 +4,16 @@ import os
 import re
 import ssl
 from collections.abc import Iterable
-from dataclasses import dataclass
-from urllib.parse import urlsplit
 
 from . import _sandbox
 from ._arguments import Duration, seconds
-from ._files import FilePath, read_text
+from ._endpoint import Endpoint
+from ._files import FilePath, read_text, trim
 from ._tls import TlsFiles
 
 # The cluster remembers an idempotency key for at least this long, so no retry may come later.
 MAX_TIMEOUT = 600
 _DEFAULT_ENDPOINT = "http://localhost:8080"
-
-
-@dataclass(frozen=True)
-class Endpoint:
-    scheme: str
-    host: str
-    port: int
-
-    @classmethod
-    def parse(cls, url: str) -> "Endpoint":
-        if not isinstance(url, str):
-            raise TypeError(f'an endpoint must be a str such as "http://host:8080", not {type(url).__name__}')
-        if "@" in url:
-            raise ValueError("an endpoint must not contain a user name or password: pass token= instead")
-        pattern = r"(?:(https?)://)?([a-z0-9._-]+|\[[0-9a-f:.]+\])(?::([0-9]{1,5}))?/?"
-        if match := re.fullmatch(pattern, _trim(url).lower()):
-            scheme, host, digits = match.groups()
-            port = int(digits) if digits else {"http": 80, "https": 443}.get(scheme, 0)
-            if 0 < port < 65536:
-                return cls(scheme or "http", host.strip("[]"), port)
-        raise ValueError(f"invalid endpoint {url!r}: write http://host:port or https://host:port")
-
-    @classmethod
-    def of_redirect(cls, location: str) -> "Endpoint | None":
-        try:
-            parts = urlsplit(location)
-            return cls.parse(f"{parts.scheme}://{parts.netloc}")
-        except ValueError:
-            return None
-
-    @property
-    def authority(self) -> str:
-        return f"[{self.host}]:{self.port}" if ":" in self.host else f"{self.host}:{self.port}"
-
-    @property
-    def is_loopback(self) -> bool:
-        return re.fullmatch(r"localhost|::1|127[0-9.]+", self.host) is not None
-
-    def __str__(self) -> str:
-        return f"{self.scheme}://{self.authority}"
 
 
 class Token:
@@ -97,9 +56,9 @@ class Token:
     def _check(text: str, name: str) -> str:
         if not isinstance(text, str):
             raise TypeError(f"{name} must be a str, not {type(text).__name__}")
-        if not re.fullmatch(r"[!-~]+", _trim(text)):
+        if not re.fullmatch(r"[!-~]+", trim(text)):
             raise ValueError(f"{name} must be one line of printable ASCII without spaces, such as NAME.SECRET")
-        return _trim(text)
+        return trim(text)
 
 
 class Settings:
@@ -114,13 +73,14 @@ class Settings:
         ssl_context: ssl.SSLContext | None,
     ) -> None:
         self.endpoints = _parse_endpoints(endpoints)
+        self.has_explicit_endpoints = endpoints is not None
         self.timeout = seconds(timeout, "timeout")
         if not 0 < self.timeout <= MAX_TIMEOUT:
             raise ValueError(f"timeout must be more than 0 and at most {MAX_TIMEOUT} seconds, but is {timeout}")
         self.token = token
         self._tls = _choose_tls(self.endpoints[0], ssl_context, ca_file, cert_file, key_file)
         self._is_from_environment = endpoints is None or _is_in_environment(self.endpoints)
-        self._birthplace = _sandbox.current
+        self._birthplace = _sandbox.current.id if _sandbox.current else None
 
     def tls(self) -> ssl.SSLContext | None:
         """The settings for a new connection; None for http."""
@@ -188,8 +148,3 @@ def _choose_tls(
 
 def _variable(name: str) -> str | None:
     return os.environ.get(name) or None
-
-
-def _trim(text: str) -> str:
-    """Text from a file often has a line ending or a byte order mark."""
-    return text.lstrip("\ufeff").strip()

@@ -21,6 +21,10 @@ class TlsFiles:
         self._stamps = self._read_stamps()
         self._context = self._load()
 
+    def __reduce__(self) -> tuple[type["TlsFiles"], tuple[str | None, ...]]:
+        """A context cannot be pickled, so a copy reads the files again."""
+        return TlsFiles, (self._ca, self._cert, self._key)
+
     def context(self) -> ssl.SSLContext:
         """The settings for a new connection."""
         stamps = self._read_stamps()

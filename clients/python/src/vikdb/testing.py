@@ -12,7 +12,8 @@ import pytest
 from . import _sandbox
 from ._client import Client
 from ._cluster import Cluster, Node
-from ._settings import Endpoint, endpoints_in
+from ._endpoint import Endpoint
+from ._settings import endpoints_in
 from ._subprocess_guard import guard_subprocesses, update_inherited_environment
 
 __all__ = ["Cluster", "Node", "vikdb_client", "vikdb_cluster"]

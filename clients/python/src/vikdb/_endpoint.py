@@ -1,0 +1,47 @@
+"""The address of a node or a load balancer."""
+
+import re
+from dataclasses import dataclass
+from urllib.parse import urlsplit
+
+from ._files import trim
+
+
+@dataclass(frozen=True)
+class Endpoint:
+    scheme: str
+    host: str
+    port: int
+
+    @classmethod
+    def parse(cls, url: str) -> "Endpoint":
+        if not isinstance(url, str):
+            raise TypeError(f'an endpoint must be a str such as "http://host:8080", not {type(url).__name__}')
+        if "@" in url:
+            raise ValueError("an endpoint must not contain a user name or password: pass token= instead")
+        pattern = r"(?:(https?)://)?([a-z0-9._-]+|\[[0-9a-f:.]+\])(?::([0-9]{1,5}))?/?"
+        if match := re.fullmatch(pattern, trim(url).lower()):
+            scheme, host, digits = match.groups()
+            port = int(digits) if digits else {"http": 80, "https": 443}.get(scheme, 0)
+            if 0 < port < 65536:
+                return cls(scheme or "http", host.strip("[]"), port)
+        raise ValueError(f"invalid endpoint {url!r}: write http://host:port or https://host:port")
+
+    @classmethod
+    def of_redirect(cls, location: str) -> "Endpoint | None":
+        try:
+            parts = urlsplit(location)
+            return cls.parse(f"{parts.scheme}://{parts.netloc}")
+        except ValueError:
+            return None
+
+    @property
+    def authority(self) -> str:
+        return f"[{self.host}]:{self.port}" if ":" in self.host else f"{self.host}:{self.port}"
+
+    @property
+    def is_loopback(self) -> bool:
+        return re.fullmatch(r"localhost|::1|127[0-9.]+", self.host) is not None
+
+    def __str__(self) -> str:
+        return f"{self.scheme}://{self.authority}"

@@ -30,6 +30,7 @@ from support import (
 
 import vikdb
 from vikdb import _keeper, _lock_queue, txn
+from vikdb._schedule import Claim
 from vikdb.testing import Cluster
 
 CASES = json.loads((REPOSITORY / "Tests/Fixtures/lock-queue.json").read_text(encoding="utf-8"))
@@ -184,7 +185,7 @@ async def test_a_loss_cancels_an_async_block_but_not_its_task(async_db, key):
 
 def test_held_turns_false_by_the_clock_alone(db, key, monkeypatch):
     with pytest.raises(vikdb.LockLost), db.lock(key, ttl=600) as lock:
-        granted = lock._recipe.keeper._renewed_at
+        granted = lock._recipe.keeper.claim.confirmed_at
         real_now = _keeper.now
         readings = []
         for elapsed in (593, 595, 0):
@@ -210,9 +211,9 @@ def test_a_lease_is_counted_from_when_its_renewal_was_sent(fake_node):
 
     with vikdb.Client(fake_node(respond_slowly).url).lease(6) as lease:
         keeper = lease._recipe.keeper
-        granted = keeper._renewed_at
-        eventually(lambda: keeper._renewed_at != granted)
-        assert keeper._renewed_at <= arrivals[-1]
+        granted = keeper.claim.confirmed_at
+        eventually(lambda: keeper.claim.confirmed_at != granted)
+        assert keeper.claim.confirmed_at <= arrivals[-1]
 
 
 @pytest.mark.parametrize("answered", [1, 2], ids=["slow", "silent"])
@@ -231,13 +232,14 @@ async def test_a_renewal_is_also_sent_elsewhere_and_the_first_response_counts(fa
 
     first = fake_node(functools.partial(respond, 1), stay_silent)
     second = fake_node(functools.partial(respond, 2), stay_silent)
-    router = vikdb.AsyncClient([first.url, second.url])._router.branch(max_silence=0.5)
-    keeper = _keeper.LeaseKeeper(router, 7, 30, _keeper.now() - 10)
+    renewals = vikdb.AsyncClient([first.url, second.url])._session.renewals
+    granted = _keeper.now() - 300
+    claim = Claim(7, 600, granted, _keeper.RENEWALS)
     try:
-        await keeper._renew()
+        with renewals.confirming(claim):
+            eventually(lambda: claim.confirmed_at > granted)
     finally:
         is_over.set()
-    assert not keeper._is_due
 
 
 def test_a_lease_that_cannot_be_renewed_is_not_revoked_before_its_block_ends(fake_node):
@@ -276,7 +278,7 @@ def test_a_holder_keeps_its_lock_while_the_leader_is_frozen(vikdb_cluster):
     with db.lock("a", ttl=12) as lock:
         leader.freeze()
         frozen_at = _keeper.now()
-        eventually(lambda: lock._recipe.keeper._renewed_at > frozen_at or not lock.held)
+        eventually(lambda: lock._recipe.keeper.claim.confirmed_at > frozen_at or not lock.held)
         assert lock.held
 
 
@@ -334,14 +336,14 @@ FROZEN = Reply(200, b"", hangs=True)
 
 
 @pytest.mark.real_time
-def test_a_deleted_key_is_noticed_though_a_load_balancer_sends_polls_and_some_reads_to_a_frozen_node(
+def test_a_deleted_key_is_noticed_though_a_load_balancer_sends_the_watch_and_some_reads_to_a_frozen_node(
     cluster, db, key, fake_node
 ):
     leader = cluster.leader().url
     reads = itertools.count()
 
     def balance(request):
-        is_frozen = "wait=" in request.path or request.command == "GET" and next(reads) % 3 == 2
+        is_frozen = "/kv/watch" in request.path or request.command == "GET" and next(reads) % 3 == 2
         return FROZEN if is_frozen else relay(request, leader)
 
     with pytest.raises(vikdb.LockLost, match="deleted"), vikdb.Client(fake_node(balance).url).lock(key, ttl=5) as lock:
@@ -356,7 +358,7 @@ def test_a_holders_slow_reads_do_not_move_the_clients_other_calls(cluster, key, 
     unanswered_reads = []
 
     def respond(request):
-        if "wait=" in request.path:
+        if "/kv/watch" in request.path:
             return FROZEN
         if request.command == "GET" and is_held.is_set():
             unanswered_reads.append(request)
@@ -380,7 +382,7 @@ def test_a_holder_that_can_renew_but_cannot_see_its_key_gives_up(cluster, key, f
         # A real renewal may be slow, and the lock would then be lost for that reason first.
         if request.path == "/lease/renew":
             return success(gone=[])
-        is_frozen = "wait=" in request.path or request.command == "GET" and is_blind.is_set()
+        is_frozen = "/kv/watch" in request.path or request.command == "GET" and is_blind.is_set()
         return FROZEN if is_frozen else relay(request, leader)
 
     proxy = fake_node(respond)

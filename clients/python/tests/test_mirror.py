@@ -205,7 +205,7 @@ def test_a_mirror_does_not_open_if_the_first_callback_fails(db, key):
         mirror.snapshot()
 
 
-async def test_a_plain_callback_does_not_run_on_the_loop_that_renews(async_db, key):
+async def test_a_plain_callback_does_not_run_on_the_loop(async_db, key):
     threads = []
     mirror = await async_db.mirror(key, on_change=lambda state: threads.append(threading.current_thread())).start()
     await async_db.put(key, "")

@@ -94,7 +94,7 @@ def test_calls_locks_and_mirrors_survive_a_frozen_node_behind_nginx(proxied, key
             frozen_at = _keeper.now()
             assert db.increment(key) == 1
             eventually(lambda: key in mirror.snapshot())
-            eventually(lambda: lock._recipe.keeper._renewed_at > frozen_at or not lock.held)
+            eventually(lambda: lock._recipe.keeper.claim.confirmed_at > frozen_at or not lock.held)
             assert lock.held
         finally:
             node.thaw()

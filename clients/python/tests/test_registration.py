@@ -1,11 +1,7 @@
-import asyncio
-import threading
-
 import pytest
 from support import eventually, failure, success
 
 import vikdb
-from vikdb._keeper import LeaseKeeper
 
 
 def test_a_key_is_present_for_exactly_the_block(db, key):
@@ -57,24 +53,16 @@ def test_a_new_lease_does_not_take_the_key_from_someone_else(db, key):
         eventually(lambda: registration._recipe.keeper.id != lease)
         # By its first renewal, the new lease has had its chance to store the key.
         keeper = registration._recipe.keeper
-        granted = keeper._renewed_at
-        eventually(lambda: keeper._renewed_at != granted or registration._recipe.keeper is not keeper)
+        granted = keeper.claim.confirmed_at
+        eventually(lambda: keeper.claim.confirmed_at != granted or registration._recipe.keeper is not keeper)
     assert db.get(key).text == "theirs"
 
 
-def test_a_key_moves_to_a_new_lease_without_a_gap(db, key, monkeypatch):
-    give_up = threading.Event()
-
-    async def keep_alive(keeper):
-        while not give_up.is_set():
-            await asyncio.sleep(0.01)
-        give_up.clear()
-        raise vikdb.LeaseLost("the lease could not be renewed in time")
-
-    monkeypatch.setattr(LeaseKeeper, "keep_alive", keep_alive)
-    with db.register(key, "a", ttl=600):
+def test_a_key_moves_to_a_new_lease_without_a_gap(db, key):
+    registration = db.register(key, "a", ttl=600)
+    with registration:
         first = db.get(key)
-        give_up.set()
+        registration._recipe.keeper.claim.lose("the lease could not be renewed in time")
         eventually(lambda: db.get(key).lease != first.lease)
 
 

@@ -10,7 +10,6 @@ import pytest
 from support import PATIENCE, REPOSITORY, Reply, success
 
 import vikdb
-from vikdb import _monitor
 from vikdb.testing import Cluster
 
 CERTIFICATES = REPOSITORY / "Tests/Certificates"
@@ -185,8 +184,7 @@ def test_a_lock_is_not_taken_with_a_token_that_cannot_read_it(guarded_node):
         pass
 
 
-def test_a_lock_is_lost_with_the_right_to_read_it(guarded_node, monkeypatch):
-    monkeypatch.setattr(_monitor, "POLL_SECONDS", 1)
+def test_a_lock_is_lost_with_the_right_to_read_it(guarded_node):
     url, token_command = guarded_node
     db = vikdb.Client(url, token=token_command("create", "cut", "-allow", "read:cut/,write:cut/"), timeout=PATIENCE)
     with pytest.raises(vikdb.LockLost, match="may not"), db.lock("cut/lock", ttl=600) as lock:

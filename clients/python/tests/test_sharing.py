@@ -1,12 +1,12 @@
-"""What the blocks of one client share: a thread, connections, and a queue for each lock."""
+"""What the blocks of one client share: threads, connections, and a queue for each lock."""
 
 import asyncio
-import json
+import itertools
 import threading
 import time
 
 import pytest
-from support import HANG_UP, PATIENCE, eventually, success, tickets
+from support import HANG_UP, PATIENCE, eventually, relay, success, tickets
 
 import vikdb
 from vikdb import _keeper, _lock_queue, _turnstile
@@ -15,14 +15,14 @@ from vikdb._turnstile import Lane, Turnstile
 
 
 def background_threads():
-    return {thread for thread in threading.enumerate() if thread.name == "vikdb"}
+    return {thread for thread in threading.enumerate() if thread.name.startswith("vikdb")}
 
 
-def test_blocks_share_one_thread_that_ends_with_the_last(db, key):
+def test_blocks_share_three_threads_that_end_with_the_last(db, key):
     before = background_threads()
     with db.mirror(key), db.register(key, ""), db.lease():
         locks = [db.lock(f"{key}/{number}").acquire() for number in range(10)]
-        assert len(background_threads() - before) == 1
+        assert len(background_threads() - before) == 3
         for lock in locks:
             lock.release()
     assert background_threads() <= before
@@ -93,18 +93,6 @@ async def test_a_place_that_is_handed_to_a_cancelled_task_goes_to_the_next():
     assert not await turnstile.enter(deadline=0)
 
 
-async def test_waiting_renewals_share_a_request_that_does_not_count_for_an_ended_lease(fake_node, monkeypatch):
-    monkeypatch.setattr(_turnstile, "MAX_BACKGROUND_REQUESTS", 1)
-    node = fake_node(success(gone=[]), success(gone=[4]))
-    router = vikdb.AsyncClient(node.url)._router.branch(max_silence=PATIENCE)
-    granted_at = _keeper.now() - 3000
-    keepers = [_keeper.LeaseKeeper(router, lease, 6000, granted_at) for lease in range(1, 6)]
-    results = await asyncio.gather(*(keeper._renew() for keeper in keepers), return_exceptions=True)
-    assert [json.loads(request.body)["ids"] for request in node.requests] == [[1], [2, 3, 4, 5], [4]]
-    assert [keeper.id for keeper in keepers if keeper._renewed_at == granted_at] == [4]
-    assert [isinstance(result, vikdb.LeaseLost) for result in results] == [False, False, False, True, False]
-
-
 async def test_the_wait_behind_other_blocks_does_not_age_a_new_lease(fake_node, monkeypatch):
     monkeypatch.setattr(_turnstile, "MAX_BACKGROUND_REQUESTS", 1)
     router = vikdb.AsyncClient(fake_node(success(id=1)).url, timeout=PATIENCE)._router.branch(lane=Lane.STEPS)
@@ -112,7 +100,7 @@ async def test_the_wait_behind_other_blocks_does_not_age_a_new_lease(fake_node, 
         grant = asyncio.create_task(_keeper.LeaseKeeper.grant(router, 600))
         await asyncio.sleep(0.01)
         admitted_at = _keeper.now()
-    assert (await grant)._renewed_at >= admitted_at
+    assert (await grant).claim.confirmed_at >= admitted_at
 
 
 def test_a_key_beyond_the_limit_of_polls_is_still_watched(db, key, monkeypatch):
@@ -195,3 +183,46 @@ def test_a_block_that_is_collected_on_the_background_thread_does_not_stop_it(db,
         next(forgotten[0])
         lease._loop.call_soon_threadsafe(forgotten.clear)
         eventually(lambda: db.get(key) is None)
+
+
+def test_a_blocked_log_handler_stops_neither_renewals_nor_the_notice_of_a_loss(cluster, db, key, fake_node, caplog):
+    leader = cluster.leader().url
+    renewals = itertools.count()
+    is_over = threading.Event()
+
+    def fail_first_renewal(request):
+        is_failing = "/kv/watch" in request.path or request.path == "/lease/renew" and next(renewals) == 0
+        return HANG_UP if is_failing else relay(request, leader)
+
+    def block(*record):
+        return is_over.wait(2 * PATIENCE)
+
+    caplog.set_level("DEBUG", "vikdb")
+    with (
+        pytest.raises(vikdb.LockLost, match="deleted"),
+        vikdb.Client(fake_node(fail_first_renewal).url).lock(key, ttl=15) as lock,
+    ):
+        claim = lock._recipe.keeper.claim
+        granted = claim.confirmed_at
+        caplog.handler.addFilter(block)
+        lock._loop.call_soon_threadsafe(block)
+        try:
+            eventually(lambda: claim.confirmed_at > granted)
+            db.delete(key)
+            was_noticed = lock.lost.wait(PATIENCE)
+        finally:
+            is_over.set()
+            caplog.handler.removeFilter(block)
+    assert was_noticed
+    eventually(lambda: "failed" in caplog.text)
+
+
+async def test_a_blocked_event_loop_stops_neither_renewals_nor_the_notice_of_a_loss(async_db, db, key):
+    lock = await async_db.lock(key, ttl=12).acquire()
+    claim = lock._recipe.keeper.claim
+    granted = claim.confirmed_at
+    eventually(lambda: claim.confirmed_at > granted)
+    db.delete(key)
+    eventually(lambda: not lock.held)
+    with pytest.raises(vikdb.LockLost, match="deleted"):
+        await lock.release()

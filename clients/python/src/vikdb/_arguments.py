@@ -43,13 +43,16 @@ def _to_url_base64(data: bytes) -> str:
     return base64.urlsafe_b64encode(data).decode().rstrip("=")
 
 
-def target(path: str, **parameters: bytes | str | int | None) -> str:
+def target(path: str, **parameters: bytes | list[bytes] | str | int | None) -> str:
     """Adds a query to a path. Parameters that are None or False are left out, and bytes are sent in Base64."""
     query = {}
     for name, value in parameters.items():
         if isinstance(value, bytes):
             query["encoding"] = "base64"
             query[name] = _to_url_base64(value)
+        elif isinstance(value, list):
+            query["encoding"] = "base64"
+            query[name] = f"&{name}=".join(map(_to_url_base64, value))
         elif value is True:
             query[name] = "true"
         elif value is not None and value is not False:

@@ -60,12 +60,12 @@ class AsyncClient(Operations):
     def lock(
         self, name: Data, *, ttl: Duration = 30, wait: Duration | None = None, value: Data | None = None
     ) -> AsyncLock:
-        """See `Client.lock`. A loss also cancels the block. Renewals run on your loop, so do not block it."""
-        return AsyncLock(LockRecipe(self._router, name, ttl, wait, value))
+        """See `Client.lock`. A loss also cancels the block. Renewals continue while your loop is busy."""
+        return AsyncLock(LockRecipe(self._session.effective, name, ttl, wait, value))
 
     def register(self, key: Data, value: Data, *, ttl: Duration = 30) -> AsyncRegistration:
         """See `Client.register`."""
-        return AsyncRegistration(RegistrationRecipe(self._router, key, value, ttl))
+        return AsyncRegistration(RegistrationRecipe(self._session.effective, key, value, ttl))
 
     def mirror(self, prefix: Data, *, on_change: OnChange | None = None) -> AsyncMirror:
         """See `Client.mirror`. An async `on_change` runs as a task, and a plain function on another thread."""
@@ -73,7 +73,7 @@ class AsyncClient(Operations):
 
     def lease(self, ttl: Duration = 30) -> AsyncLease:
         """See `Client.lease`. A loss also cancels the block."""
-        return AsyncLease(LeaseRecipe(self._router, ttl))
+        return AsyncLease(LeaseRecipe(self._session.effective, ttl))
 
     async def close(self) -> None:
         """See `Client.close`."""

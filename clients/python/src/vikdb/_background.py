@@ -1,4 +1,4 @@
-"""The one thread on which all the blocks of a `Client` do their work. It runs only while one of them is open."""
+"""The thread on which the blocks of a `Client` start, wait and end. It runs only while one of them is open."""
 
 import _thread
 import asyncio
@@ -10,7 +10,10 @@ from collections import deque
 from collections.abc import Callable
 from typing import Protocol
 
+from ._clock import now
 from ._threads import start_real_thread, unpatched, uses_gevent
+
+MAX_TIME_WITHOUT_POLL = 0.005
 
 
 class Job(Protocol):
@@ -54,7 +57,7 @@ class LoopThread:
         self._running: dict[asyncio.Task[None], Job] = {}
         self._finished: list[asyncio.Task[None]] = []
         self._has_news = asyncio.Event()
-        self._loop = asyncio.SelectorEventLoop(_make_selector())
+        self._loop = BackgroundLoop()
         self._thread: threading.Thread | None = start_real_thread(self._work, "vikdb")
 
     def add(self, job: Job) -> None:
@@ -104,10 +107,27 @@ class LoopThread:
             self._running.pop(task)._end(error)
 
 
-def _make_selector() -> selectors.BaseSelector:
-    # With epoll, a forked child that closes its copy of the loop would unregister the parent's sockets.
-    selector = selectors.PollSelector()
-    if uses_gevent():
-        # gevent's poll would work only on the calling thread.
-        selector._selector = unpatched("select", "poll")()  # type: ignore[attr-defined]
-    return selector
+class _Selector(selectors.PollSelector):
+    """Not epoll, with which a forked child that closes its copy of the loop would unregister the parent's sockets."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._polled_at = now()
+        if uses_gevent():
+            # gevent's poll would work only on the calling thread.
+            self._selector = unpatched("select", "poll")()
+
+    def select(self, timeout: float | None = None) -> list[tuple[selectors.SelectorKey, int]]:
+        # asyncio polls between any two steps of a task, and each poll gives up the interpreter's lock.
+        if timeout == 0 and now() - self._polled_at < MAX_TIME_WITHOUT_POLL:
+            return []
+        events = super().select(timeout)
+        self._polled_at = now()
+        return events
+
+
+class BackgroundLoop(asyncio.SelectorEventLoop):
+    """The loop of one of the client's own threads."""
+
+    def __init__(self) -> None:
+        super().__init__(_Selector())

@@ -69,7 +69,7 @@ class Client:
     It connects on first use, follows the leader, and retries at other nodes until `timeout`. A retried write is applied
     only once. Keys and values are str or bytes, and durations are seconds or a timedelta.
 
-    All its locks, leases, registrations and mirrors share one background thread, which runs while any of them is open.
+    Its locks, leases, registrations and mirrors share up to three threads, which run while any of them is open.
 
     Args:
         endpoints: URLs such as "http://node1:8080". List every node, or one load balancer: no other address is ever
@@ -158,7 +158,7 @@ class Client:
             value: The key's value, such as the leader's address. By default the host name and process id.
         """
         session = self._session.effective
-        return Lock(LockRecipe(session.block_router, name, ttl, wait, value), session.background)
+        return Lock(LockRecipe(session, name, ttl, wait, value), session.background)
 
     def register(self, key: Data, value: Data, *, ttl: Duration = 30) -> Registration:
         """Keeps a key present during a `with` block, or from `start` to `close`.
@@ -168,7 +168,7 @@ class Client:
         the client warns and keeps trying.
         """
         session = self._session.effective
-        return Registration(RegistrationRecipe(session.block_router, key, value, ttl), session.background)
+        return Registration(RegistrationRecipe(session, key, value, ttl), session.background)
 
     def mirror(self, prefix: Data, *, on_change: OnChange | None = None) -> Mirror:
         """A local copy of the keys with a prefix, which is up to date in a `with` block, or from `start` to `close`.
@@ -187,7 +187,7 @@ class Client:
     def lease(self, ttl: Duration = 30) -> Lease:
         """A lease that is renewed during a `with` block, and revoked at its end. After a loss that raises LeaseLost."""
         session = self._session.effective
-        return Lease(LeaseRecipe(session.block_router, ttl), session.background)
+        return Lease(LeaseRecipe(session, ttl), session.background)
 
     def close(self) -> None:
         """Ends the watches, and closes idle connections. Locks, leases, registrations and mirrors stay open."""

@@ -3,6 +3,7 @@
 import asyncio
 import sys
 import threading
+from collections.abc import Callable, Coroutine
 from typing import Any, TypeVar
 
 from ._arguments import Duration, ttl_seconds
@@ -10,7 +11,9 @@ from ._background import Background
 from ._errors import LeaseLost
 from ._keeper import LeaseKeeper
 from ._recipe import Host, Recipe, TaskHost, ThreadHost, guarded_exit
-from ._router import Router
+from ._runtime import race
+from ._schedule import Claim
+from ._session import Session
 from ._threads import Event
 
 # The message of the CancelledError with which a loss ends a block.
@@ -18,22 +21,45 @@ LOSS = "vikdb: the block's lease was lost"
 
 
 class LeaseRecipe(Recipe):
-    def __init__(self, router: Router, ttl: Duration) -> None:
-        super().__init__(router)
+    def __init__(self, session: Session, ttl: Duration) -> None:
+        super().__init__(session.block_router)
+        self.session = session
         self.ttl = ttl_seconds(ttl)
         self.keeper: LeaseKeeper | None = None
         self.is_released = False
+        # Unlike `notify`, it is called on the thread that finds the loss, and does not wait for this recipe's loop.
+        self.on_loss: Callable[[], None] = lambda: None
+        self._loss: str | None = None
 
     @property
     def is_held(self) -> bool:
-        if not self.is_ready or self.is_released or self.failure or self.is_inherited:
+        if not self.is_ready or self.is_released or self.failure or self._loss or self.is_inherited:
             return False
         return self.keeper is not None and self.keeper.is_valid
 
     async def run(self) -> None:
         keeper = await self.grant()
-        self.mark_ready()
-        await keeper.keep_alive()
+        with self.session.renewals.confirming(keeper.claim):
+            self.depend_on(keeper.claim)
+            self.mark_ready()
+            await self.session.renewals.wait_for_loss(keeper.claim)
+
+    async def while_renewing(
+        self, keeper: LeaseKeeper, work: Callable[[LeaseKeeper], Coroutine[Any, Any, None]]
+    ) -> None:
+        """Cancels the work and raises LeaseLost if the lease is lost first."""
+        with self.session.renewals.confirming(keeper.claim):
+            await race(self.session.renewals.wait_for_loss(keeper.claim), work(keeper))
+
+    def depend_on(self, claim: Claim[Any]) -> None:
+        def note_loss() -> None:
+            if not self.is_released:
+                self._loss = self._loss or claim.loss
+                self.on_loss()
+
+        claim.on_loss = note_loss
+        if claim.loss:
+            note_loss()
 
     async def grant(self, timeout: float | None = None) -> LeaseKeeper:
         self.keeper = await LeaseKeeper.grant(self.router, self.ttl, timeout)
@@ -43,9 +69,11 @@ class LeaseRecipe(Recipe):
         self.is_released = True
         if self.keeper:
             await self.keeper.revoke()
+        await self.session.renewals.join_stopped_threads()
+        await self.session.key_checks.join_stopped_threads()
 
     def loss(self) -> LeaseLost:
-        return LeaseLost(str(self.failure or "the lease could not be renewed in time"))
+        return LeaseLost(str(self.failure or self._loss or "the lease could not be renewed in time"))
 
 
 R = TypeVar("R", bound=LeaseRecipe)
@@ -83,6 +111,7 @@ class BlockingHolder(Holder[R], ThreadHost[R]):
         super().__init__(recipe, background)
         self.lost: threading.Event = Event()
         """Set at a loss. If renewals fail, that is a fifth of the ttl before the lease can expire."""
+        recipe.on_loss = self.lost.set
 
     def acquire(self: "B") -> "B":
         """Takes it without a `with` block, and returns it. It is held until `release`, which any thread may call."""

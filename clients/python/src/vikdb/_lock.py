@@ -11,26 +11,26 @@ from ._arguments import Data, Duration, key_bytes, key_text, seconds, to_bytes
 from ._clock import now
 from ._errors import Error, LeaseLost, LeaseNotFound, LockHeld, LockLost, Unavailable, is_temporary
 from ._keeper import LeaseKeeper
+from ._key_checker import KEY_CHECKS
 from ._lease import AsyncHolder, BlockingHolder, LeaseRecipe
 from ._lock_queue import LockQueue
 from ._log import WarnOnce
-from ._monitor import confirm_until_change, wait_for_change
+from ._monitor import wait_for_change
 from ._recipe import Host
 from ._retry import Backoff
-from ._router import Router
 from ._runtime import race
+from ._schedule import Claim
+from ._session import Session
 from ._turnstile import Turnstile
 from ._types import Entry
 
-# The long polls begin only after this, so that a lock that is held briefly opens no connection.
-POLL_DELAY = 0.05
 # The least time to give a cluster that has never responded.
 MIN_CONTACT_TIME = 0.01
 
 
 class LockRecipe(LeaseRecipe):
-    def __init__(self, router: Router, name: Data, ttl: Duration, wait: Duration | None, value: Data | None) -> None:
-        super().__init__(router, ttl)
+    def __init__(self, session: Session, name: Data, ttl: Duration, wait: Duration | None, value: Data | None) -> None:
+        super().__init__(session, ttl)
         self.fence: int | None = None
         self._key = key_bytes(name)
         self._wait = math.inf if wait is None else seconds(wait, "wait")
@@ -80,7 +80,7 @@ class LockRecipe(LeaseRecipe):
             timeout = None if self.router.contact.is_made else max(contact_deadline - now(), MIN_CONTACT_TIME)
             try:
                 keeper = await self.grant(timeout)
-                await race(keeper.keep_alive(), self._hold(keeper))
+                await self.while_renewing(keeper, self._hold)
             except (LeaseLost, LeaseNotFound):
                 if self.is_ready:
                     raise
@@ -102,15 +102,13 @@ class LockRecipe(LeaseRecipe):
         entry = await self._acquire(keeper.id)
         if not keeper.is_fresh:
             raise LeaseLost("the lease could not be renewed in time")
-        self.fence = entry.version
-        self.mark_ready()
-        # The poll is prompt, and the reads set a limit if it goes to a frozen node.
-        await race(self._poll(entry), confirm_until_change(self.router, entry, self.ttl))
-        raise LeaseLost("its key was changed or deleted")
-
-    async def _poll(self, entry: Entry) -> Entry | None:
-        await asyncio.sleep(POLL_DELAY)
-        return await wait_for_change(self.router, entry, read_interval=math.inf)
+        key_claim = Claim(entry, self.ttl, now(), KEY_CHECKS)
+        with self.session.key_checks.confirming(key_claim):
+            self.fence = entry.version
+            self.depend_on(keeper.claim)
+            self.depend_on(key_claim)
+            self.mark_ready()
+            await self.session.key_checks.wait_for_loss(key_claim)
 
     async def _acquire(self, lease: int) -> Entry:
         queue = LockQueue(self.router, self._key, lease, self._identity)

@@ -194,7 +194,7 @@ class Mirror(_MirrorView, ThreadHost[MirrorRecipe]):
 
 
 async def _call_once(on_change: OnChange, state: Snapshot) -> None:
-    # A plain function may block, which on the loop would hold up the renewals.
+    # A plain function may block, which on the loop would hold up all other tasks.
     result = on_change(state) if inspect.iscoroutinefunction(on_change) else await asyncio.to_thread(on_change, state)
     if inspect.isawaitable(result):
         await result

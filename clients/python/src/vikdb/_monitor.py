@@ -1,13 +1,10 @@
 """Notices when one key changes."""
 
 import asyncio
-import contextlib
-from typing import NoReturn
 
 from ._arguments import key_path, target
 from ._clock import now
-from ._errors import Error, KeyNotFound, LeaseLost, is_temporary
-from ._keeper import GIVE_UP
+from ._errors import Error, KeyNotFound, is_temporary
 from ._messages import Request
 from ._operations import Operations
 from ._retry import Backoff
@@ -20,11 +17,6 @@ from ._types import Entry, parse_entry
 POLL_SECONDS = 5
 # A proxy that reloads may reject a request or two.
 MAX_REJECTIONS = 4
-
-# Fractions of a lock's time to live. A read that is repeated once still ends within a fifth of it.
-READ_INTERVAL = 1 / 10
-READ_SILENCE = 1 / 20
-MAX_CONCURRENT_READS = 4
 
 
 async def wait_for_change(router: Router, entry: Entry, read_interval: float = 1) -> Entry | None:
@@ -79,44 +71,3 @@ async def _poll(router: Router, entry: Entry) -> Entry | None:
             if response.fields["version"] != entry.version:
                 return parse_entry(response.fields, entry.key)
         await asyncio.sleep(backoff.next())
-
-
-async def confirm_until_change(router: Router, entry: Entry, ttl: float) -> Entry | None:
-    """Like `wait_for_change`, but it reads the key again and again, so it never takes silence for an unchanged key.
-
-    Raises LeaseLost if no read succeeds for as long as a lease may go without a renewal.
-    """
-    reader = router.without_lane().branch(route=router.check_route, uses_reserve=True)
-    confirmed_at = now()
-
-    async def confirm() -> Entry | None:
-        nonlocal confirmed_at
-        while True:
-            await asyncio.sleep(READ_INTERVAL * ttl)
-            with contextlib.suppress(Error):
-                with await router.take_place(Lane.CHECKS):
-                    sent = now()
-                    current = await _read_from_any(reader, entry.key, READ_SILENCE * ttl, MAX_CONCURRENT_READS)
-                if current is None or current.version != entry.version:
-                    return current
-                confirmed_at = sent
-
-    async def give_up() -> NoReturn:
-        while (rest := confirmed_at + GIVE_UP * ttl - now()) > 0:
-            await asyncio.sleep(rest)
-        raise LeaseLost("its key could not be read in time")
-
-    return await race(confirm(), give_up())
-
-
-async def _read_from_any(router: Router, key: str, silence: float, count: int) -> Entry | None:
-    """Adds another read after each silence. The earlier ones continue, because their nodes may only be slow."""
-    position, turn = router.route.position, router.route.turn
-
-    async def read_elsewhere() -> Entry | None:
-        await asyncio.sleep(silence)
-        router.route.move_past(position, turn)
-        return await _read_from_any(router, key, silence, count - 1)
-
-    read = Operations(router).get(key)
-    return await (read if count == 1 else race(read, read_elsewhere()))

@@ -16,12 +16,16 @@ class Pool:
 
     def __init__(self, endpoints: list[Endpoint]) -> None:
         self._idle = {endpoint: deque[Connection]() for endpoint in endpoints}
+        # Closed one per request. All at once, they could take a renewal's time while other threads compute.
+        self._discarded = deque[Connection]()
 
     def take(self, endpoint: Endpoint) -> Connection | None:
-        while connection := self._pop(endpoint):
-            if connection.is_usable:
-                return connection
-            connection.close()
+        connection = _pop(self._idle[endpoint])
+        if connection is None or connection.is_usable:
+            return connection
+        connection.close()
+        # The others are older still.
+        self.discard(endpoint)
         return None
 
     def give_back(self, connection: Connection) -> None:
@@ -30,30 +34,33 @@ class Pool:
             idle.append(connection)
         else:
             connection.close()
+        if self._discarded and (discarded := _pop(self._discarded)):
+            discarded.close()
 
     def evict_one(self) -> bool:
         """Frees a descriptor. Returns whether there was one to free."""
-        for endpoint in self._idle:
-            if connection := self._pop(endpoint):
+        for connections in (self._discarded, *self._idle.values()):
+            if connection := _pop(connections):
                 connection.close()
                 return True
         return False
 
     def discard(self, endpoint: Endpoint) -> None:
-        while connection := self._pop(endpoint):
-            connection.close()
+        while connection := _pop(self._idle[endpoint]):
+            self._discarded.append(connection)
 
     def close(self) -> None:
-        for endpoint in self._idle:
-            self.discard(endpoint)
+        while self.evict_one():
+            pass
 
     def __del__(self) -> None:
         # Ctrl-C may have interrupted `__init__`.
-        if hasattr(self, "_idle"):
+        if hasattr(self, "_discarded"):
             self.close()
 
-    def _pop(self, endpoint: Endpoint) -> Connection | None:
-        try:
-            return self._idle[endpoint].pop()
-        except IndexError:
-            return None
+
+def _pop(connections: deque[Connection]) -> Connection | None:
+    try:
+        return connections.pop()
+    except IndexError:
+        return None

@@ -14,7 +14,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable, Coroutine
 from typing import Any, Generic, TypeVar, cast
 
-from ._background import Background, LoopThread
+from ._background import Background, BackgroundLoop, LoopThread
 from ._errors import Error
 from ._operations import Operations
 from ._router import Router
@@ -173,9 +173,9 @@ class ThreadHost(Host[R]):
 
     @property
     def _can_wait(self) -> bool:
-        """The garbage collector can end a forgotten block on the background thread, which must not wait for itself."""
+        """The garbage collector can end a forgotten block on a background thread, which must not wait for others."""
         with contextlib.suppress(RuntimeError):
-            if asyncio.get_running_loop() is self._loop:
+            if isinstance(asyncio.get_running_loop(), BackgroundLoop):
                 return False
         return self._can_reach_thread
 

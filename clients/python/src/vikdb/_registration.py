@@ -4,19 +4,19 @@ import asyncio
 
 from ._arguments import Data, Duration, key_bytes, key_text, to_bytes
 from ._errors import ConditionFailed, Error, LeaseNotFound
+from ._keeper import LeaseKeeper
 from ._lease import LeaseRecipe
 from ._log import WarnOnce
 from ._monitor import wait_for_change
 from ._recipe import TaskHost, ThreadHost, guarded_exit
 from ._retry import Backoff
-from ._router import Router
-from ._runtime import race
+from ._session import Session
 from ._types import Entry
 
 
 class RegistrationRecipe(LeaseRecipe):
-    def __init__(self, router: Router, key: Data, value: Data, ttl: Duration) -> None:
-        super().__init__(router, ttl)
+    def __init__(self, session: Session, key: Data, value: Data, ttl: Duration) -> None:
+        super().__init__(session, ttl)
         self._key = key_text(key_bytes(key))
         self._value = to_bytes(value, "the value")
         self._leases: set[int] = set()
@@ -29,21 +29,20 @@ class RegistrationRecipe(LeaseRecipe):
         while True:
             try:
                 # An earlier lease is left to expire. If it is still valid, the key moves to this one without a gap.
-                keeper = await self.grant()
-                await race(keeper.keep_alive(), self._keep_stored(keeper.id))
+                await self.while_renewing(await self.grant(), self._keep_stored)
             except Error as error:
                 if not self.is_ready:
                     raise
                 self._warning.warn(error)
             await asyncio.sleep(backoff.next())
 
-    async def _keep_stored(self, lease: int) -> None:
+    async def _keep_stored(self, keeper: LeaseKeeper) -> None:
         """Once the block has begun, only the end of the lease is a reason to get another."""
-        self._leases.add(lease)
+        self._leases.add(keeper.id)
         backoff = Backoff()
         while True:
             try:
-                version = await self._store(lease)
+                version = await self._store(keeper.id)
                 self.mark_ready()
                 entry: Entry | None = Entry(self._key, self._value, version)
                 while entry:

@@ -54,7 +54,7 @@ class Call:
         self._route = route
         self._position = route.position
         self._turn = route.turn if request.turn is None else request.turn
-        self._silence = min(max_silence, max(timeout / 4, MIN_SILENCE))
+        self.silence = min(max_silence, max(timeout / 4, MIN_SILENCE))
         self._idempotency_key = request.idempotency_key or (secrets.token_hex(16) if request.writes_keys else None)
         self._began = now
         self._backoff = Backoff()
@@ -75,7 +75,7 @@ class Call:
         self._began = now
         target = self._request.target
         headers = self._request.headers | self._route.headers(self._turn)
-        silence = self._silence + self._request.poll_time
+        silence = self.silence + self._request.poll_time
         if self._request.writes_keys:
             # A single endpoint may be a load balancer.
             self._is_forwarded = len(self._route.endpoints) == 1 or now < self._route.forward_until
@@ -120,8 +120,8 @@ class Call:
         if self._failures == 0 or now < self.deadline:
             self._reason = f"{self._endpoint}: {reason}"
         # The request itself may be slow, wherever it goes.
-        if now - self._began >= self._silence:
-            self._silence *= 2
+        if now - self._began >= self.silence:
+            self.silence *= 2
         self._move_on(is_hopeless)
         if was_sent and not self._can_repeat:
             raise self._final_error()

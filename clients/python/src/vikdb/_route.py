@@ -4,7 +4,7 @@ import functools
 import itertools
 import socket
 import zlib
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from ._endpoint import Endpoint
 
@@ -30,6 +30,9 @@ class Route:
     @property
     def endpoints_in_turn(self) -> list[Endpoint]:
         return self.endpoints[self.position :] + self.endpoints[: self.position]
+
+    def copy(self) -> "Route":
+        return replace(self)
 
     def move_past(self, position: int, turn: int) -> None:
         self.position = (position + 1) % len(self.endpoints)

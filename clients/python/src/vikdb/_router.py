@@ -1,6 +1,7 @@
 """Carries out the attempts that a `Call` chooses, over a pool of connections."""
 
 import copy
+import logging
 import ssl
 from dataclasses import dataclass
 
@@ -8,7 +9,7 @@ from ._clock import now
 from ._connection import Connection, Limit, lacks_descriptors, rejects_certificate
 from ._endpoint import Endpoint
 from ._errors import Unavailable
-from ._log import logger
+from ._log import log
 from ._messages import Request, Response
 from ._pool import Pool
 from ._resolver import Resolver
@@ -35,18 +36,12 @@ class Stream(Response):
 
 
 class Router:
-    """Sends requests to whichever node can serve them. Threads, or the tasks of one loop, may share it.
-
-    Attributes:
-        check_route: That of holders' reads. Those move on when they are merely slow, which must not send the client's
-            other calls to a frozen node.
-    """
+    """Sends requests to whichever node can serve them. Threads, or the tasks of one loop, may share it."""
 
     def __init__(self, settings: Settings, runtime: Runtime) -> None:
         self.settings = settings
         self.runtime = runtime
         self.route = Route(settings.endpoints)
-        self.check_route = Route(settings.endpoints)
         self.timeout = settings.timeout
         self.max_silence = MAX_SILENCE
         self.contact = Contact()
@@ -161,7 +156,7 @@ class Router:
         limit = Limit(attempt.silence, call.deadline)
         connection = None
         try:
-            connection = await self._connect(attempt.endpoint, limit)
+            connection = await self._connect(attempt.endpoint, Limit(call.silence, call.deadline))
             response = await self._exchange(connection, request, attempt, limit)
         except OSError as error:
             self._report(error, call, attempt.endpoint, was_sent=connection is not None)
@@ -178,7 +173,7 @@ class Router:
         return response
 
     def _report(self, error: OSError, call: Call, endpoint: Endpoint, was_sent: bool) -> None:
-        logger.debug("a request to %s failed: %s", endpoint, error)
+        log(logging.DEBUG, f"a request to {endpoint} failed: {error}")
         if lacks_descriptors(error) and not was_sent:
             call.postpone(f"this process cannot open a connection: raise its `ulimit -n` ({error})")
             return

@@ -9,10 +9,10 @@ import select
 import socket
 import time
 import weakref
-from collections.abc import Coroutine
+from collections.abc import Callable, Coroutine
 from typing import Any, Protocol, TypeVar
 
-from ._turnstile import Lane, Turnstile
+from ._turnstile import Lane, Turnstile, settle
 
 T = TypeVar("T")
 
@@ -44,37 +44,66 @@ class AsyncioRuntime:
         # A turnstile belongs to one loop, but a client may outlive an `asyncio.run`, or be inherited by a fork.
         self._lanes = weakref.WeakKeyDictionary[asyncio.AbstractEventLoop, dict[Lane, Turnstile]]()
         self._locks = weakref.WeakValueDictionary[tuple[asyncio.AbstractEventLoop, bytes], Turnstile]()
-        self._due = weakref.WeakKeyDictionary[asyncio.AbstractEventLoop, dict[Any, None]]()
 
     async def sleep(self, seconds: float) -> None:
         await asyncio.sleep(seconds)
 
     async def wait(self, sock: socket.socket, seconds: float, *, writing: bool = False) -> None:
-        loop = asyncio.get_running_loop()
-        add = loop.add_writer if writing else loop.add_reader
-        remove = loop.remove_writer if writing else loop.remove_reader
-        descriptor = sock.fileno()
-        ready = asyncio.Event()
-        add(descriptor, ready.set)
-        timer = loop.call_later(seconds, ready.set)
-        try:
-            await ready.wait()
-        finally:
-            timer.cancel()
-            remove(descriptor)
+        await _wait_for_socket(sock, seconds, writing)
 
     def lane(self, lane: Lane) -> Turnstile:
         loop = asyncio.get_running_loop()
         lanes = self._lanes.get(loop) or self._lanes.setdefault(loop, {})
         return lanes.get(lane) or lanes.setdefault(lane, Turnstile(lane.places))
 
-    def due_leases(self) -> dict[Any, None]:
-        """This loop's leases that wait for a renewal, in order of arrival."""
-        return self._due.setdefault(asyncio.get_running_loop(), {})
-
     def local_lock(self, key: bytes) -> Turnstile:
         """The queue of this client's tasks for a lock. It exists for as long as one of them refers to it."""
         return self._locks.setdefault((asyncio.get_running_loop(), key), Turnstile(1))
+
+
+class SilenceReportingRuntime:
+    """Calls a function when a node is silent for a while, and keeps waiting. It needs asyncio.
+
+    A timer for the whole request would also count the waits for the interpreter's lock, and blame the node for them.
+    """
+
+    def __init__(self, silence: float, report: Callable[[], None]) -> None:
+        self._silence = silence
+        self._report = report
+
+    async def sleep(self, seconds: float) -> None:
+        await asyncio.sleep(seconds)
+
+    async def wait(self, sock: socket.socket, seconds: float, *, writing: bool = False) -> None:
+        if not await _wait_for_socket(sock, min(seconds, self._silence), writing) and seconds > self._silence:
+            self._report()
+            await _wait_for_socket(sock, seconds - self._silence, writing)
+
+
+async def _wait_for_socket(sock: socket.socket, seconds: float, writing: bool) -> bool:
+    """Returns whether it became ready in time."""
+    loop = asyncio.get_running_loop()
+    add = loop.add_writer if writing else loop.add_reader
+    remove = loop.remove_writer if writing else loop.remove_reader
+    descriptor = sock.fileno()
+    is_ready: asyncio.Future[bool] = loop.create_future()
+    add(descriptor, settle, is_ready, True)
+    timer = loop.call_later(seconds, settle, is_ready, False)
+    try:
+        return await is_ready
+    finally:
+        timer.cancel()
+        remove(descriptor)
+
+
+async def wait_for_event(event: asyncio.Event, seconds: float) -> None:
+    """Waits for at most this long, and leaves the event cleared. The caller must be its only waiter."""
+    timer = asyncio.get_running_loop().call_later(seconds, event.set)
+    try:
+        await event.wait()
+        event.clear()
+    finally:
+        timer.cancel()
 
 
 def run_blocking(coroutine: Coroutine[Any, Any, T]) -> T:

@@ -1,11 +1,15 @@
 """Everything that the calls, watches and blocks of one client share."""
 
+import functools
 import warnings
 import weakref
 from typing import Protocol
 
 from . import _sandbox
 from ._background import Background
+from ._confirmer import Confirmers
+from ._keeper import Renewer
+from ._key_checker import KeyChecker
 from ._router import Router
 from ._runtime import AsyncioRuntime, BlockingRuntime
 from ._settings import Settings, Token
@@ -27,6 +31,8 @@ class Session:
         self.router = Router(settings, BlockingRuntime() if is_blocking else AsyncioRuntime())
         self.block_router = self.router.for_another_thread() if is_blocking else self.router
         self.background = Background(self.block_router.close)
+        self.renewals = Confirmers(functools.partial(Renewer, self.block_router))
+        self.key_checks = Confirmers(functools.partial(KeyChecker, self.block_router))
         self._is_blocking = is_blocking
         # Not a WeakSet, which cannot be copied while another thread adds to it.
         self._watches: set[weakref.ref[Stoppable]] = set()

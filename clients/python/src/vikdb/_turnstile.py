@@ -19,10 +19,7 @@ class Lane(enum.Enum):
     CALLS = enum.auto()
     # The requests of blocks that no other lane covers, such as those that take a lock.
     STEPS = enum.auto()
-    RENEWALS = enum.auto()
     RELEASES = enum.auto()
-    # A holder's reads of its key.
-    CHECKS = enum.auto()
     # Each place is for one key, whose long polls take up to two connections.
     POLLS = enum.auto()
 
@@ -49,7 +46,7 @@ class Turnstile:
             return True
         loop = asyncio.get_running_loop()
         waiter: asyncio.Future[bool] = loop.create_future()
-        timer = None if deadline == math.inf else loop.call_later(deadline - now(), _settle, waiter, False)
+        timer = None if deadline == math.inf else loop.call_later(deadline - now(), settle, waiter, False)
         self._waiters[waiter] = None
         try:
             return await waiter
@@ -71,14 +68,14 @@ class Turnstile:
 
     def leave(self) -> None:
         while self._waiters:
-            if _settle(self._waiters.popitem(last=False)[0], True):
+            if settle(self._waiters.popitem(last=False)[0], True):
                 return
         self._free += 1
 
 
-def _settle(waiter: "asyncio.Future[bool]", is_admitted: bool) -> bool:
+def settle(waiter: "asyncio.Future[bool]", result: bool) -> bool:
     """Returns whether the task was still waiting."""
     if waiter.done() or waiter.get_loop().is_closed():
         return False
-    waiter.set_result(is_admitted)
+    waiter.set_result(result)
     return True

@@ -1,14 +1,16 @@
 """Reads a watch without gaps or duplicates: when a stream ends or falls silent, it resumes at the next endpoint."""
 
+import logging
 import math
 import re
 from collections import deque
+from collections.abc import Mapping
 
 from ._arguments import Json, integer, target
 from ._clock import now
 from ._connection import MAX_BODY_BYTES, Limit
 from ._errors import Error, Unavailable, is_temporary
-from ._log import WarnOnce, logger
+from ._log import WarnOnce, log
 from ._messages import Request, decode
 from ._retry import Backoff
 from ._router import Router, Stream
@@ -40,7 +42,13 @@ class WatchReader:
     """The client's timeout applies to the first stream. Later outages are reported to `warning`, and waited out."""
 
     def __init__(
-        self, router: Router, keys: dict[str, bytes], position: str | None, warning: WarnOnce, *, wants_state: bool
+        self,
+        router: Router,
+        keys: Mapping[str, bytes | list[bytes]],
+        position: str | None,
+        warning: WarnOnce,
+        *,
+        wants_state: bool,
     ) -> None:
         self.has_begun = False
         self._router = router.branch(max_silence=OPENING_SILENCE)
@@ -130,7 +138,7 @@ class WatchReader:
             await self._router.runtime.sleep(delay or self._backoff.next())
 
     def _move_past(self, stream: Stream, cause: str) -> None:
-        logger.debug("a watch was interrupted at %s", cause)
+        log(logging.DEBUG, f"a watch was interrupted at {cause}")
         route = self._router.route
         route.move_past(route.endpoints.index(stream.connection.endpoint), stream.turn)
         self._router.distrust(stream.connection.endpoint)

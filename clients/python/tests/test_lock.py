@@ -402,6 +402,33 @@ def test_one_thread_can_release_what_another_has_acquired(db, key, threads):
     assert db.get(key) is None
 
 
+async def test_a_block_takes_over_what_was_just_acquired_or_started(db, async_db, key):
+    with db.lock(key).acquire(), db.register(key + "/up", "").start(), db.mirror(key).start() as mirror:
+        async with await async_db.lock(key + "/async").acquire():
+            eventually(lambda: len(mirror.snapshot()) == 3)
+    assert list(db.scan(key)) == []
+
+
+def test_an_acquired_lock_admits_no_second_block_and_none_of_another_thread(db, key, threads):
+    def enter():
+        with pytest.raises(RuntimeError, match="already entered"), lock:
+            pass
+
+    lock = db.lock(key).acquire()
+    threads.submit(enter).result()
+    with lock:
+        enter()
+        assert db.get(key).version == lock.fence
+
+
+def test_a_block_does_not_begin_with_a_lock_that_was_lost_since_it_was_acquired(db, key):
+    lock = db.lock(key).acquire()
+    db.delete(key)
+    assert lock.lost.wait(PATIENCE)
+    with pytest.raises(vikdb.LockLost):
+        lock.__enter__()
+
+
 def test_a_release_reports_a_loss(db, key):
     lock = db.lock(key, ttl=600).acquire()
     db.delete(key)

@@ -124,7 +124,11 @@ class BlockingHolder(Holder[R], ThreadHost[R]):
         self.__exit__(None, None, None)
 
     def __enter__(self: "B") -> "B":
-        return self.acquire()
+        if self._begin_block():
+            self._start()
+        elif self._is_lost:
+            self.release()
+        return self
 
     @guarded_exit
     def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
@@ -167,7 +171,10 @@ class AsyncHolder(Holder[R], TaskHost[R]):
         await self._leave(None, is_own_cancellation=False)
 
     async def __aenter__(self: "A") -> "A":
-        await self._start()
+        if self._begin_block():
+            await self._start()
+        elif self._is_lost:
+            await self.release()
         self._block = asyncio.current_task()
         if sys.version_info >= (3, 11) and self._block:
             self._earlier_cancellations = self._block.cancelling()

@@ -160,7 +160,7 @@ class Mirror(_MirrorView, ThreadHost[MirrorRecipe]):
             self._caller_has_ended.wait()
 
     def __enter__(self) -> "Mirror":
-        return self.start()
+        return self.start() if self._begin_block() else self
 
     @guarded_exit
     def __exit__(self, *exception: object) -> None:
@@ -229,7 +229,7 @@ class AsyncMirror(_MirrorView, TaskHost[MirrorRecipe]):
             await asyncio.wait([caller])
 
     async def __aenter__(self) -> "AsyncMirror":
-        return await self.start()
+        return await self.start() if self._begin_block() else self
 
     async def __aexit__(self, *exception: object) -> None:
         await self.close()

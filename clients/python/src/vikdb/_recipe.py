@@ -9,6 +9,7 @@ import contextlib
 import functools
 import os
 import sys
+import threading
 import weakref
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Coroutine
@@ -24,6 +25,7 @@ from ._turnstile import Lane
 
 # A frozen node delays each step of a recipe by this much.
 STEP_SILENCE = 1.0
+ALREADY_ENTERED = "this object was already entered, and works only once: ask the client for a new one"
 
 
 class Recipe(ABC):
@@ -56,7 +58,7 @@ class Recipe(ABC):
 
     def claim(self, notify: Callable[[], None]) -> None:
         if self.is_claimed:
-            raise RuntimeError("this object was already entered, and works only once: ask the client for a new one")
+            raise RuntimeError(ALREADY_ENTERED)
         if self.router.settings.diverting_sandbox:
             raise RuntimeError("this object would reach a real cluster: create it in the test that uses vikdb_cluster")
         self._process = os.getpid()
@@ -92,6 +94,24 @@ F = TypeVar("F", bound=Callable[..., None])
 class Host(Generic[R]):
     def __init__(self, recipe: R) -> None:
         self._recipe = recipe
+        self._is_stopping = False
+        self._starting_thread: int | None = None
+        self._has_block = False
+
+    def _claim(self, notify: Callable[[], None]) -> None:
+        self._recipe.claim(notify)
+        self._starting_thread = threading.get_ident()
+
+    def _begin_block(self) -> bool:
+        """Returns whether the block must start the work. It need not in `with db.lock(name).acquire():`."""
+        recipe = self._recipe
+        is_open = recipe.is_ready and not self._is_stopping and not recipe.is_inherited
+        # Another thread probably takes the object for a mutex, and expects to wait for it.
+        is_own = self._starting_thread == threading.get_ident()
+        if self._has_block or recipe.is_claimed and not (is_open and is_own):
+            raise RuntimeError(ALREADY_ENTERED)
+        self._has_block = True
+        return not recipe.is_claimed
 
     def _has_started(self) -> bool:
         return self._recipe.is_ready or self._recipe.failure is not None
@@ -111,8 +131,8 @@ class _GuardedExit:
         # Python may drop a bound method before it calls it, but not a partial.
         bound = functools.partial(self._method, host)
         # A later lookup, such as a debugger's, is not that of the `with` statement.
-        if not host._recipe.is_claimed:
-            host._exit_guard = weakref.ref(bound, lambda _: host._request_stop())
+        if not host._has_block:
+            host._exit_guard = weakref.ref(bound, lambda _: host._request_stop() if host._has_block else None)
         return bound
 
 
@@ -130,15 +150,14 @@ class ThreadHost(Host[R]):
         self._background = background
         self._waiters = Waiters()
         self._thread: LoopThread | None = None
-        # Each side sets one of these and then reads the other, so either the work never begins or it is told to stop.
-        self._is_stopping = False
+        # Each side sets this or `_is_stopping` and then reads the other, so the work never begins or is told to stop.
         self._loop: asyncio.AbstractEventLoop | None = None
         self._stop_requested = asyncio.Event()
         self._has_ended = False
         self._exit_guard: object = None
 
     def _start(self) -> None:
-        self._recipe.claim(self._notify)
+        self._claim(self._notify)
         try:
             self._thread = self._background.submit(self)
             self._waiters.wait_until(lambda: self._has_started() or self._has_ended or self._recipe.is_inherited)
@@ -206,10 +225,9 @@ class TaskHost(Host[R]):
     def __init__(self, recipe: R) -> None:
         super().__init__(recipe)
         self._changed = asyncio.Event()
-        self._is_stopping = False
 
     async def _start(self) -> None:
-        self._recipe.claim(self._notify)
+        self._claim(self._notify)
         self._worker = self._spawn(self._recipe.work())
         self._worker.add_done_callback(self._check_worker)
         try:

@@ -86,7 +86,8 @@ class Registration(ThreadHost[RegistrationRecipe]):
         self._stop()
 
     def __enter__(self) -> None:
-        self._start()
+        if self._begin_block():
+            self._start()
 
     @guarded_exit
     def __exit__(self, *exception: object) -> None:
@@ -106,7 +107,8 @@ class AsyncRegistration(TaskHost[RegistrationRecipe]):
         await self._stop()
 
     async def __aenter__(self) -> None:
-        await self._start()
+        if self._begin_block():
+            await self._start()
 
     async def __aexit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
         await self._stop()

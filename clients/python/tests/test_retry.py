@@ -8,7 +8,7 @@ import pytest
 import vikdb
 from vikdb._endpoint import Endpoint
 from vikdb._messages import Request, Response
-from vikdb._retry import Call
+from vikdb._retry import MAX_REDIALS, Call
 from vikdb._route import LABEL_COUNT, Route, label
 
 A, B, C = (Endpoint("http", host, 80) for host in "abc")
@@ -116,6 +116,17 @@ def test_an_earlier_state_is_gone_only_once_every_node_was_asked():
     call.begin(0)
     call.fail("refused", 0, was_sent=False)
     call.begin(0)
+    with pytest.raises(vikdb.Gone):
+        call.accept(rejection(410, "gone"), 0)
+
+
+def test_a_single_endpoint_is_dialled_again_without_a_pause_before_an_earlier_state_is_gone():
+    call = start(Request("GET", "/kv/YQ?at=1", reads_past=True), Route([A]))
+    assert not call.begin(0).needs_new_connection
+    for _ in range(MAX_REDIALS):
+        call.accept(rejection(410, "gone"), 0)
+        assert call.pause(0) == 0
+        assert call.begin(0).needs_new_connection
     with pytest.raises(vikdb.Gone):
         call.accept(rejection(410, "gone"), 0)
 

@@ -17,6 +17,11 @@ from ._router import Router
 from ._runtime import AsyncioRuntime
 from ._types import Entry, Revision, parse_entry, parse_key, parse_revision
 
+# The limit for finding a node with a longer history, and how long a search that found none stays valid.
+HISTORY_SEARCH_TIME = 4.0
+HISTORY_SEARCH_INTERVAL = 10.0
+MAX_MEMBERS = 15
+
 
 class Operations:
     def __init__(self, router: Router) -> None:
@@ -290,12 +295,17 @@ class Operations:
     async def _longest_history(self, path: str, page: Json) -> Json:
         """The first page from the node whose history goes back furthest. The others reject a request for as much."""
         # A frozen node must not hold up for long a page that another has already sent.
-        router = self._router.branch(max_silence=1)
-        with contextlib.suppress(Gone, Unavailable):
-            for _ in router.route.endpoints[1:]:
-                if page["oldest"] > 0:
+        router = self._router.branch(max_silence=1, timeout=min(self._router.timeout, HISTORY_SEARCH_TIME))
+        route = router.route
+        start = route.history_start if now() < route.history_searched_at + HISTORY_SEARCH_INTERVAL else 0
+        try:
+            for _ in range(MAX_MEMBERS - 1):
+                if page["oldest"] > start:
                     request = Request("GET", f"{path}&oldest={page['oldest'] - 1}", reads_past=True)
                     page = (await router.send(request)).fields
+        except (Gone, Unavailable):
+            route.history_start = page["oldest"]
+            route.history_searched_at = now()
         return page
 
 

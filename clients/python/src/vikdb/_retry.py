@@ -6,7 +6,7 @@ from dataclasses import dataclass
 
 from ._arguments import with_parameter
 from ._endpoint import Endpoint
-from ._errors import Error, Unavailable
+from ._errors import Error, Gone, Unavailable
 from ._messages import Request, Response
 from ._route import Route
 
@@ -17,6 +17,9 @@ MIN_SILENCE = 0.5
 # timeout of its own would never get past a frozen node.
 SUSPICIOUS_SILENCE = 0.1
 FORWARDING_TIME = 60.0
+# How often to connect again at once, to reach another node behind a load balancer. If that picks at random, it misses
+# one of three nodes twice in a million searches, and one of five once in a thousand.
+MAX_REDIALS = 32
 
 
 class Backoff:
@@ -39,6 +42,7 @@ class Attempt:
     headers: dict[str, str]
     silence: float
     turn: int
+    needs_new_connection: bool = False
 
 
 class Call:
@@ -59,6 +63,7 @@ class Call:
         self._began = now
         self._backoff = Backoff()
         self._failures = 0
+        self._redials = 0
         self._owes_pause = False
         # The positions that have redirected or failed, and those among them that asking again would not change.
         self._tried: set[int] = set()
@@ -84,7 +89,7 @@ class Call:
                 headers["Idempotency-Key"] = self._idempotency_key
         if not self._can_repeat:
             silence = self.deadline - now
-        return Attempt(self._endpoint, target, headers, silence, self._turn)
+        return Attempt(self._endpoint, target, headers, silence, self._turn, needs_new_connection=self._redials > 0)
 
     def accept(self, response: Response, now: float) -> bool:
         """Returns whether the request has succeeded."""
@@ -97,12 +102,13 @@ class Call:
         is_open = self._request.is_write and response.leaves_outcome_open
         if response.code == "gone" and self._request.reads_past:
             self._rejection = error
-            self._move_on(is_hopeless=True)
+            if len(self._route.endpoints) > 1 or not self._redial():
+                self._move_on(is_hopeless=True)
         elif response.invites_retry and (self._can_repeat or not is_open):
             self._may_be_applied |= is_open
             if response.code == "too_many_idempotency_keys" and not self._may_be_applied:
                 self._idempotency_key = self._request.idempotency_key
-            if not self._hopeless:
+            if not isinstance(self._rejection, Gone):
                 self._rejection = error
             self._move_on()
         else:
@@ -167,16 +173,28 @@ class Call:
             self._route.forward_until = now + FORWARDING_TIME
         else:
             self._reason = f"{self._endpoint} redirects to {destination}, which has failed or is not an endpoint"
-            self._move_on()
+            if self._request.is_write or destination in endpoints or not self._redial():
+                self._move_on()
+
+    def _redial(self) -> bool:
+        """Only another node can serve the request, and the endpoint may be a load balancer. Returns whether to try."""
+        self._redials += 1
+        if self._redials > MAX_REDIALS:
+            return False
+        self._advance()
+        return True
+
+    def _advance(self) -> None:
+        self._route.move_past(self._position, self._turn)
+        self._position = (self._position + 1) % len(self._route.endpoints)
+        self._turn += 1
 
     def _move_on(self, is_hopeless: bool = False) -> None:
         count = len(self._route.endpoints)
         self._tried.add(self._position)
         if is_hopeless:
             self._hopeless.add(self._position)
-        self._route.move_past(self._position, self._turn)
-        self._position = (self._position + 1) % count
-        self._turn += 1
+        self._advance()
         self._failures += 1
         self._owes_pause = self._failures % count == 0
         # A watch that gives up loses its place, so it waits for the nodes that are down. Other reads do not.

@@ -20,12 +20,15 @@ class Route:
         position: The endpoint to try first.
         turn: Counts the failures that led here. A proxy takes another node for each turn.
         forward_until: Until then followers are asked to forward writes, because their redirects were of no use.
+        history_start: No node had an earlier state than this at `history_searched_at`.
     """
 
     endpoints: list[Endpoint]
     position: int = 0
     turn: int = 0
     forward_until: float = 0
+    history_start: int = 0
+    history_searched_at: float = 0
 
     @property
     def endpoints_in_turn(self) -> list[Endpoint]:

@@ -119,7 +119,7 @@ class Router:
         attempt = Attempt(stream.connection.endpoint, "/readyz?allow_full_disk=true", headers, timeout, stream.turn)
         limit = Limit(timeout, now() + timeout)
         try:
-            connection = await self._connect(attempt.endpoint, limit)
+            connection = await self._connect(attempt, limit)
             response = await self._exchange(connection, Request("GET", attempt.target), attempt, limit)
         except OSError:
             return False
@@ -156,7 +156,7 @@ class Router:
         limit = Limit(attempt.silence, call.deadline)
         connection = None
         try:
-            connection = await self._connect(attempt.endpoint, Limit(call.silence, call.deadline))
+            connection = await self._connect(attempt, Limit(call.silence, call.deadline))
             response = await self._exchange(connection, request, attempt, limit)
         except OSError as error:
             self._report(error, call, attempt.endpoint, was_sent=connection is not None)
@@ -184,9 +184,12 @@ class Router:
         else:
             call.fail(str(error), now(), was_sent=was_sent, is_hopeless=isinstance(error, ssl.SSLCertVerificationError))
 
-    async def _connect(self, endpoint: Endpoint, limit: Limit) -> Connection:
+    async def _connect(self, attempt: Attempt, limit: Limit) -> Connection:
+        endpoint = attempt.endpoint
         connection = self._uses_reserve and self._reserve.take(endpoint) or self._pool.take(endpoint)
-        if connection:
+        if connection and attempt.needs_new_connection:
+            connection.close()
+        elif connection:
             connection.runtime = self.runtime
             return connection
         try:

@@ -270,7 +270,9 @@ class Operations:
         count = 0
         turn = None
         while path:
-            response = await self._router.send(Request("GET", path, reads_past=reads_past, turn=turn))
+            response = await self._router.send(
+                Request("GET", path, reads_past=reads_past or turn is not None, turn=turn)
+            )
             page = response.fields
             for item in page["items"]:
                 yield parse_entry(item)

@@ -110,11 +110,14 @@ extension VikClient {
             /// The first page from the node whose history goes back furthest. A node rejects a request for more
             /// history than it has, and the client then tries the others.
             private func longestHistory(_ path: String, known: HistoryResponse) async throws -> HistoryResponse {
+                let facts = try scan.client.pool.get().facts
+                let start = facts.historyStart
+                let maxMembers = 15
                 var longest = known
                 var timeouts = 0
                 let maxTimeouts = 2
-                for _ in scan.client.endpoints.dropFirst() {
-                    guard longest.oldest > 0, timeouts < maxTimeouts else { break }
+                for _ in 1..<maxMembers {
+                    guard longest.oldest > start, timeouts < maxTimeouts else { break }
                     // After a timeout, the next attempt begins with the node after the silent one.
                     guard let result = await readQuickly(path + "&oldest=\(longest.oldest - 1)") else {
                         timeouts += 1
@@ -124,6 +127,7 @@ extension VikClient {
                     longest = longer
                 }
                 try Task.checkCancellation()
+                if longest.oldest > start { facts.historyStart = longest.oldest }
                 return longest
             }
 

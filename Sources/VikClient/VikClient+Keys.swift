@@ -112,14 +112,21 @@ extension VikClient {
     package func body(of key: some VikBytesConvertible, waitingUpTo wait: Duration) async throws -> ByteBuffer? {
         let deadline = Instant.now + min(wait, Self.maxWait)
         var outage: VikError?
+        let polls = try pool.get().missingKeyPolls
+        var nextRead = Instant.now
         repeat {
+            // While the client polls as many keys as it may, this one is read every second instead.
+            let mayPoll = try await polls.enter(until: min(nextRead, deadline))
+            defer { if mayPoll { polls.leave() } }
+            nextRead = .now + .seconds(1)
             // Short polls, because a hung node looks the same as a key that does not appear.
-            let seconds = Int(min(max((deadline - .now) / .seconds(1), 0), 5).rounded(.up))
+            let secondsLeft: Double = max((deadline - .now) / .seconds(1), 0)
+            let seconds = mayPoll ? Int(min(secondsLeft, 5).rounded(.up)) : 0
             var request = try APIRequest.get(key, .linearizable)
             if seconds > 0 { request.path += "&wait=\(seconds)&until=exists" }
             request.pollTime = .seconds(seconds)
             do {
-                return try await withTimeout(timeout + request.pollTime).send(request)
+                return try await using(mayPoll ? .polls : .steps).withTimeout(timeout + request.pollTime).send(request)
             } catch let error as VikError where [.keyNotFound, .unavailable].contains(error.code) {
                 // The cluster may be starting too. If it never responds, the key is not known to be missing.
                 outage = error.code == .unavailable ? error : nil

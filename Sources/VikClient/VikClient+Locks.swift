@@ -35,10 +35,10 @@ extension VikClient {
 
     /// Runs `body` while holding a cluster-wide lock, the same one that `vikdb lock` takes.
     ///
-    /// If the lock's lease cannot be renewed or someone changes its key, `body` is cancelled, and the call throws
-    /// ``VikError/Code/lockLost`` once `body` has returned. The lock is not reentrant. Waiters get it in order of
-    /// arrival; the tasks of one client join that queue one at a time. Once a node has responded, waiting outlasts
-    /// outages of any length.
+    /// If the lock's lease cannot be renewed, or its key is changed or cannot be read, `body` is cancelled, and the
+    /// call throws ``VikError/Code/lockLost`` once `body` has returned. The lock is not reentrant. Waiters get it in
+    /// order of arrival; the tasks of one client join that queue one at a time. Once a node has responded to this
+    /// client, waiting outlasts outages of any length.
     ///
     /// In a paused process or on a blocked actor, `body` can outlive its lock without noticing. So guard writes with
     /// the fencing token: by the condition `.version(of: name, .equal, fence)` in a transaction, or by a resource that
@@ -64,29 +64,30 @@ extension VikClient {
         @_inheritActorContext _ body: @escaping @Sendable (Lock) async throws -> Value
     ) async throws -> Value {
         let attempt = try LockAttempt(self, name.vikBytes, options)
-        let dialer = try pool.get().dialer
+        let dialer = attempt.pool.dialer
+        let facts = attempt.pool.facts
         let local = localLocks.join(attempt.key, dialer)
         defer { localLocks.leave(attempt.key) }
         let contactDeadline = Instant.now + timeout
-        guard try await local.turnstile.enter(until: attempt.deadline) else { throw attempt.endOfWait }
-        defer { local.turnstile.leave() }
+        guard try await local.enter(until: attempt.deadline) else { throw attempt.endOfWait }
+        defer { local.leave() }
         var backoff = Backoff(dialer)
         while true {
             do {
                 var client = attempt.client
-                if !local.hasReachedCluster {
+                if !facts.hasBeenReached {
                     client = client.withTimeout(contactDeadline - Instant.now)
                     client.attemptTimeouts.isStrict = attemptTimeouts.isStrict
                 }
                 let keeper = try await LeaseKeeper(client, ttl: options.ttl)
-                local.markClusterReached()
+                facts.markReached()
                 return try await keeper.hold(orThrow: .lockLost) { try await attempt.run(body, keeper) }
             } catch let error as VikError where !attempt.hasStarted {
                 // An outage while waiting may cost the lease, but does not end the wait.
                 let hasLostLease = [.lockLost, .leaseNotFound].contains(error.code)
                 guard hasLostLease || error.isTemporary else { throw error }
-                if error.origin == .node { local.markClusterReached() }
-                guard local.hasReachedCluster, !attempt.isLate else {
+                if error.origin == .node { facts.markReached() }
+                guard facts.hasBeenReached, !attempt.isLate else {
                     throw hasLostLease ? VikError(.unavailable, "lost contact with the cluster while waiting") : error
                 }
                 if !hasLostLease { attempt.report(error) }
@@ -109,7 +110,7 @@ extension LockAttempt {
         let end = Instant.now + options.minimumHold
         let lock = VikClient.Lock(fence: fence, keeper: keeper)
         let value = try await keeper.supervise({ try await body(lock) }, orThrow: .lockLost) { [self] in
-            await waitForLoss(of: fence, keeper.lease) ? "another client changed its key" : nil
+            await waitForLoss(of: fence, keeper.lease)
         }.get()
         guard .now < end else { return value }
         do {
@@ -117,7 +118,7 @@ extension LockAttempt {
         } catch {
             keeper.abandon()
             let seconds = options.ttl.components.seconds
-            try client.pool.get().dialer.logger?.warning("the lock is kept for only \(seconds) s at most: \(error)")
+            pool.dialer.logger?.warning("the lock is kept for only \(seconds) s at most: \(error)")
         }
         return value
     }

@@ -110,7 +110,7 @@ extension VikClient {
 
                 mutating func nextPage() async throws -> RangeResponse? {
                     guard let path else { return nil }
-                    let request = readsHistory ? .history(path) : APIRequest(.get, path)
+                    let request = readsHistory || path.contains("&pin=") ? .history(path) : APIRequest(.get, path)
                     let page = try RangeResponse.parse(await client.sendWithinPageLimit(request))
                     self.path = page.nextPath
                     return page

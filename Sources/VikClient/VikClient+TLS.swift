@@ -15,7 +15,7 @@ extension VikClient {
             self.trust = trust
         }
 
-        /// Reads PEM files, once. Create a new client after they change.
+        /// Reads PEM files. New connections follow when they change, unless the new contents are invalid.
         ///
         /// - Parameters:
         ///   - caFile: The root CAs to trust; by default the system's.
@@ -25,6 +25,18 @@ extension VikClient {
             guard (certificateFile == nil) == (keyFile == nil) else {
                 throw VikError(.invalidConfiguration, "certificateFile and keyFile must be given together")
             }
+            // The program may change its directory before the files are read again.
+            let paths = [caFile, certificateFile, keyFile].map { $0.map(Self.absolutePath) }
+            trust = try APITrust(following: paths.compactMap(\.self)) { () throws(VikError) in
+                try Self.read(caFile: paths[0], certificateFile: paths[1], keyFile: paths[2]).trust
+            }
+        }
+
+        private static func absolutePath(_ path: String) -> String {
+            path.hasPrefix("/") ? path : FileManager.default.currentDirectoryPath + "/" + path
+        }
+
+        private static func read(caFile: String?, certificateFile: String?, keyFile: String?) throws(VikError) -> TLS {
             var configuration = TLSConfiguration.makeClientConfiguration()
             configuration.minimumTLSVersion = .tlsv12
             if let caFile { configuration.trustRoots = .certificates(try Self.certificates(in: caFile)) }
@@ -36,7 +48,7 @@ extension VikClient {
                 }
                 configuration.privateKey = .privateKey(key)
             }
-            try self.init(configuration)
+            return try TLS(configuration)
         }
 
         /// Uses a configuration of swift-nio-ssl as it is.

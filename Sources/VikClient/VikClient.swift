@@ -19,20 +19,20 @@ public struct VikClient: Sendable {
         /// request unless ``token`` is set, and whenever a node rejects the token. If it returns another one, the
         /// request is sent again, and watches and held locks continue.
         public var tokenProvider: (@Sendable () async throws -> String)?
-        /// How many requests may be in flight; others wait their turn. Watches, locks and held leases have connections
-        /// of their own.
+        /// How many requests may be in flight; others wait their turn. As many more may wait for missing keys.
+        /// Watches, locks and held leases have connections of their own.
         public var maxConnections: Int
         /// Whether writes carry an idempotency key, which lets the client retry them when a node fails. Without one,
         /// writes are cheaper for the cluster, but those in flight during a failure end with an unknown outcome.
         public var usesIdempotencyKeys: Bool
         /// Must outlive the client. By default NIO's shared group is used.
         public var eventLoopGroup: MultiThreadedEventLoopGroup?
-        /// Gets failed attempts at level `debug`, and at `warning` the failures that no error reports.
-        public var logger: Logger?
+        /// Gets failed attempts at level `debug`. At `warning` it gets one message for an outage of several seconds,
+        /// and the failures that no error reports. By default it has the label `vikdb`; nil logs nothing.
+        public var logger: Logger? = Logger(label: "vikdb")
         /// Whether each endpoint gets a full attempt, even if that takes longer than the timeout.
         public var triesEveryEndpoint = false
-        /// Told when requests and watches wait for a node.
-        package var observer: @Sendable (WaitEvent) -> Void = { _ in }
+        package var waitingStyle = WaitingNotice.Style()
         package var resolver: HostResolver?
 
         public init(tls: TLS? = nil, token: String? = nil, maxConnections: Int = 64, usesIdempotencyKeys: Bool = true) {
@@ -52,6 +52,9 @@ public struct VikClient: Sendable {
     public private(set) var timeout: Duration
     let pool: Result<RouterPool, VikError>
     let localLocks = LocalLocks()
+    let renewals = ClaimConfirmer<Lease>()
+    let keyChecks = ClaimConfirmer<HeldKey>()
+    private var lane: Lane = .calls
     /// Nil: the client chooses one for each write.
     private(set) var idempotencyKey: String?
     package var attemptTimeouts: AttemptTimeouts
@@ -89,6 +92,12 @@ public struct VikClient: Sendable {
     public func withIdempotencyKey(_ key: String) -> VikClient {
         var client = self
         client.idempotencyKey = key
+        return client
+    }
+
+    func using(_ lane: Lane) -> VikClient {
+        var client = self
+        client.lane = lane
         return client
     }
 
@@ -151,7 +160,7 @@ public struct VikClient: Sendable {
             throw VikError(.badRequest, "the idempotency key must not contain control characters")
         }
         do {
-            return try await pool.get().send(request, until: .now + timeout, attemptTimeouts)
+            return try await pool.get().send(request, in: lane, until: .now + timeout, attemptTimeouts)
         } catch {
             throw Self.publicError(error)
         }
@@ -191,7 +200,7 @@ public struct VikClient: Sendable {
         }
     }
 
-    package var endpoints: [APITarget] { (try? pool.get())?.dedicatedRouter().endpoints ?? [] }
+    package var endpoints: [APITarget] { (try? pool.get())?.endpoints ?? [] }
 
     /// Makes the next endpoint the first to try.
     package func moveOn() { (try? pool.get())?.moveOn() }
@@ -199,6 +208,25 @@ public struct VikClient: Sendable {
     /// The lower layers treat cancellation as a deadline that has passed.
     static func publicError(_ error: any Error) -> any Error {
         Task.isCancelled && (error as? VikError)?.code == .unavailable ? CancellationError() : error
+    }
+}
+
+extension VikClient.Configuration: CustomReflectable {
+    /// Keeps the token out of `print`, `dump` and string interpolation.
+    public var customMirror: Mirror {
+        let children: KeyValuePairs<String, Any> = [
+            "hasTLS": tls != nil, "hasToken": token != nil, "hasTokenProvider": tokenProvider != nil,
+            "maxConnections": maxConnections, "usesIdempotencyKeys": usesIdempotencyKeys,
+            "triesEveryEndpoint": triesEveryEndpoint,
+        ]
+        return Mirror(self, children: children, displayStyle: .struct)
+    }
+}
+
+extension VikClient: CustomReflectable {
+    /// Keeps the token out of `dump`.
+    public var customMirror: Mirror {
+        Mirror(self, children: ["endpoints": endpoints.map(\.description), "timeout": timeout], displayStyle: .struct)
     }
 }
 

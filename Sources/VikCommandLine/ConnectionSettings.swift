@@ -25,8 +25,6 @@ package struct ConnectionSettings: Sendable {
     package var token: TokenSource?
     /// One sentence for each setting that was given and has no effect.
     package private(set) var warnings: [String] = []
-    /// Called on any thread when the TLS files have changed and cannot be used.
-    package var warnOfReload: @Sendable (String) -> Void = { _ in }
 
     /// NIO's shared group would start a thread for each core.
     package static let eventLoops = MultiThreadedEventLoopGroup(numberOfThreads: 1)
@@ -86,6 +84,7 @@ package struct ConnectionSettings: Sendable {
         case .environment: try Self.readToken(at: nil, into: &configuration)
         }
         configuration.eventLoopGroup = Self.eventLoops
+        configuration.logger = nil
         configuration.triesEveryEndpoint = true
         return configuration
     }
@@ -99,10 +98,10 @@ package struct ConnectionSettings: Sendable {
         let client = certificateFile.flatMap { certificate in keyFile.map { (certificate, $0) } }
         let paths = [caFile, certificateFile, keyFile].compactMap(\.self)
         do {
-            let trust = try LiveTrust(paths: paths, warn: warnOfReload) { [caFile] () throws(CredentialFileError) in
-                try APIClientCredentials(authorityFile: caFile, client: client)
+            return try APITrust(following: paths) { [caFile] () throws(CredentialFileError) in
+                let credentials = try APIClientCredentials(authorityFile: caFile, client: client)
+                return APITrust { try credentials.dialling(name: $0) }
             }
-            return APITrust { try trust.dialling(name: $0) }
         } catch {
             throw Failure(description: "\(error)")
         }

@@ -165,6 +165,16 @@ import VikTestSupport
         #expect(try await VikClient.patient([proxy.url]).withLock("a") { $0 } == 7)
     }
 
+    @Test func waitsForMissingKeysLeaveTheConnectionsOfCallsAlone() async throws {
+        let node = try PlayedNode { path, _ in path.contains("wait=") ? .silence : .ok }
+        let db = VikClient.patient([node.url], configuration: .init(maxConnections: 1))
+        let waiter = Task { try await db.get("missing", waitingUpTo: .seconds(600)) }
+        defer { waiter.cancel() }
+        try await eventually("the poll") { !node.targets.isEmpty }
+        #expect(try await db.get("a")?.version == 7)
+        #expect(try await db.get("a", waitingUpTo: .seconds(600))?.version == 7)
+    }
+
     @Test func aChosenIdempotencyKeyIsSentAsItIs() async throws {
         let node = try PlayedNode(level: 4) { _, _ in .ok }
         let db = VikClient.patient([node.url])

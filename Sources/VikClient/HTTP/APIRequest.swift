@@ -29,7 +29,7 @@ package struct APIRequest: Sendable {
     /// Whether to retry until the timeout. Otherwise each endpoint is tried once.
     package var isPatient = true
     package var isWrite: Bool
-    /// Whether other nodes are asked after a 410, since each has its own history.
+    /// Whether other nodes are asked after a 410, since each has its own history and pinned states.
     package var readsHistory = false
     /// How long the node is asked to hold back its response.
     var pollTime = Duration.zero
@@ -81,6 +81,8 @@ package struct APIResponse: Sendable {
 
     /// Whether the status means that a node or its proxy is overloaded, or cannot serve requests at the moment.
     var isTemporaryFailure: Bool { status == 429 || (502...504).contains(status) }
+
+    var isDenial: Bool { status == 401 || status == 403 }
 
     var endsConnection: Bool { headers.first(name: "Connection")?.lowercased() == "close" }
 

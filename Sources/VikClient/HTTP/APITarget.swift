@@ -1,3 +1,4 @@
+import Logging
 import NIOCore
 
 /// The address of a node's HTTP API.
@@ -50,16 +51,24 @@ package struct APITarget: Equatable, Sendable, CustomStringConvertible {
 
 /// Sets up TLS on connections to HTTPS targets.
 package struct APITrust: Sendable {
-    private let handlers: @Sendable (String?) throws -> [any ChannelHandler]
+    private let handlers: @Sendable (APITarget, Logger?) throws -> [any ChannelHandler]
 
     /// - Parameter handlers: makes the TLS handlers for a server name. If the name is nil, the certificate must list
     ///   the socket's IP address.
     package init(_ handlers: @escaping @Sendable (_ serverName: String?) throws -> [any ChannelHandler]) {
-        self.handlers = handlers
+        self.handlers = { target, _ in try handlers(target.ipAddress == nil ? target.host : nil) }
+    }
+
+    /// Calls `read` now, and again after one of these files has changed.
+    package init<Failure>(following paths: [String], read: @escaping @Sendable () throws(Failure) -> APITrust)
+        throws(Failure)
+    {
+        let trust = try LiveTrust(paths: paths, read: read)
+        handlers = { target, logger in try trust.current(logger).dialling(target) }
     }
 
     /// The first handlers of a connection to `target`.
-    package func dialling(_ target: APITarget) throws -> [any ChannelHandler] {
-        try handlers(target.ipAddress == nil ? target.host : nil)
+    package func dialling(_ target: APITarget, logger: Logger? = nil) throws -> [any ChannelHandler] {
+        try handlers(target, logger)
     }
 }

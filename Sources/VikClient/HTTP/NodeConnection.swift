@@ -38,7 +38,7 @@ struct Dialer: Sendable {
     let trust: APITrust?
     let token: SharedToken?
     let resolver: HostResolver
-    let logger: Logger?
+    var logger: Logger?
 }
 
 /// One HTTP connection to a node, for one task at a time. It closes when the last reference goes, and must not be
@@ -78,7 +78,7 @@ package final class NodeConnection: Sendable {
                     try pipeline.addHTTPClientHandlers()
                     try pipeline.addHandler(InboxHandler(inbox, host: target.host))
                     if target.isSecure, let trust = dialer.trust {
-                        try pipeline.addHandlers(trust.dialling(target), position: .first)
+                        try pipeline.addHandlers(trust.dialling(target, logger: dialer.logger), position: .first)
                     }
                 } catch {
                     channel.close(promise: nil)

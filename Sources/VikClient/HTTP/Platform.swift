@@ -12,6 +12,31 @@ import NIOCore
 
 /// The client's only calls to the C library.
 enum Platform {
+    /// Changes when a file is written or replaced.
+    struct FileStamp: Equatable {
+        private let inode: UInt64
+        private let changedAt: Duration
+
+        /// Nil for a missing file, and for a pipe, which can be read only once.
+        init?(of path: String) {
+            var status = stat()
+            guard stat(path, &status) == 0, [S_IFREG, S_IFDIR].contains(status.st_mode & S_IFMT) else { return nil }
+            #if canImport(Darwin)
+                let time = status.st_ctimespec
+            #else
+                let time = status.st_ctim
+            #endif
+            inode = UInt64(status.st_ino)
+            changedAt = .seconds(time.tv_sec) + .nanoseconds(time.tv_nsec)
+        }
+    }
+
+    /// `ulimit -n`.
+    static var descriptorLimit: Int {
+        let limit = sysconf(Int32(_SC_OPEN_MAX))
+        return limit > 0 ? limit : .max
+    }
+
     static var processID: Int { Int(getpid()) }
 
     static var hostName: String {

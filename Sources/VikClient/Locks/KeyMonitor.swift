@@ -10,25 +10,43 @@ struct KeyMonitor {
 
     /// The length of one poll, in whole seconds.
     private static let pollTime: Duration = .seconds(5)
+    private static let readInterval: Duration = .seconds(1)
 
-    private let routers: [RequestRouter]
+    private let client: VikClient
+    private let pool: RouterPool
 
-    init(_ client: VikClient) {
-        guard let router = try? client.pool.get().dedicatedRouter() else {
-            routers = []
-            return
+    init(_ client: VikClient) throws(VikError) {
+        self.client = client
+        pool = try client.pool.get()
+    }
+
+    /// For a waiter. While the client polls as many keys as it may, this one is read every ``readInterval`` instead.
+    /// It also returns at the deadline, or on cancellation.
+    func waitForChange(of entry: VikClient.Entry, until deadline: Instant?) async throws {
+        while true {
+            let nextRead = Instant.now + Self.readInterval
+            if try await pool.waiterPolls.enter(until: min(nextRead, deadline ?? nextRead)) { break }
+            guard nextRead <= .now, try await client.get(entry.key)?.version == entry.version else { return }
         }
+        defer { pool.waiterPolls.leave() }
+        _ = await change(of: entry, until: deadline)
+    }
+
+    private var routers: [RequestRouter] {
+        let router = pool.dedicatedRouter()
         let count = router.endpoints.count
         let first = router.route.position
-        routers = (0..<min(count, 2)).map { half in
+        return (0..<min(count, 2)).map { half in
             let endpoints = stride(from: half, to: count, by: 2).map { router.endpoints[(first + $0) % count] }
-            var poller = RequestRouter(endpoints, router.dialer)
+            var poller = RequestRouter(endpoints, pool.backgroundDialer)
             // Behind a proxy, the first turn may lead to a node that the client has given up.
             poller.route.turn = router.route.turn
             return poller
         }
     }
 
+    /// The caller must have a place among the polled keys.
+    ///
     /// - Returns: nil at the deadline, or on cancellation.
     func change(of entry: VikClient.Entry, until deadline: Instant? = nil) async -> Change? {
         await withTaskGroup { group in

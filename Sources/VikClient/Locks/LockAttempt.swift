@@ -10,8 +10,11 @@ final class LockAttempt: Sendable {
     static let holder = "\(Platform.hostName) \(Platform.processID)"
     /// A hung node delays each step by this much.
     private static let maxAttempt = Duration.seconds(1)
+    /// The long polls begin only after this, so that a lock that is held briefly opens no connection.
+    private static let pollDelay: Duration = .milliseconds(50)
 
     let client: VikClient
+    let pool: RouterPool
     let key: VikBytes
     let options: VikClient.LockOptions
     let deadline: Instant?
@@ -21,7 +24,8 @@ final class LockAttempt: Sendable {
 
     init(_ client: VikClient, _ key: VikBytes, _ options: VikClient.LockOptions) throws(VikError) {
         _ = try VikClient.path(of: key)
-        var strict = client.withoutIdempotencyKey()
+        pool = try client.pool.get()
+        var strict = client.withoutIdempotencyKey().using(.steps)
         if !client.attemptTimeouts.isStrict {
             strict = strict.withTimeout(max(client.timeout, RequestRouter.defaultMaxAttempt))
         }
@@ -47,7 +51,7 @@ final class LockAttempt: Sendable {
     /// - Returns: the fence, a number that grows from each holder to the next.
     func acquire(with lease: VikClient.Lease) async throws -> UInt64 {
         var queue = LockQueue(client, lock: key, value: value, lease: lease)
-        var backoff = Backoff(try client.pool.get().dialer)
+        var backoff = Backoff(pool.dialer)
         // Set once the key may already be this lease's, in which case those ahead are waiting for this client.
         var skipsQueue = false
         // A waiter usually leaves the queue by taking the lock, and a read is cheaper than a write that fails.
@@ -71,7 +75,7 @@ final class LockAttempt: Sendable {
                 expectsHolder = try await queue.join()
                 if expectsHolder { continue }
                 // At the deadline, a last try tells a held lock from an outage.
-                _ = await KeyMonitor(client).change(of: holder, until: deadline)
+                try await KeyMonitor(client).waitForChange(of: holder, until: deadline)
             } catch let error as VikError where error.isTemporary && !isLate {
                 report(error)
                 skipsQueue = skipsQueue || error.outcome == .unknown
@@ -89,22 +93,39 @@ final class LockAttempt: Sendable {
         whenHeld(holder)
     }
 
-    /// Logs the first error that prolongs the wait, unless it is an outage: that needs no action from this client.
+    /// Logs the first error that prolongs the wait. An outage is logged once for the whole client.
     func report(_ error: VikError) {
-        guard error.code != .unavailable, !hasReportedError.exchange(true, ordering: .relaxed) else { return }
-        (try? client.pool.get())?.dialer.logger?.warning("still waiting for the lock after an error: \(error.message)")
+        guard error.code != .unavailable else { return pool.notice.noteFailure(error, since: nil, pool.dialer.logger) }
+        guard !hasReportedError.exchange(true, ordering: .relaxed) else { return }
+        pool.dialer.logger?.warning("still waiting for the lock after an error: \(error.message)")
     }
 
-    /// - Returns: true once the key no longer stands for this holder; false on cancellation.
-    func waitForLoss(of fence: UInt64, _ lease: VikClient.Lease) async -> Bool {
-        var entry = VikClient.Entry(key: key, value: "", version: fence)
-        while let change = await KeyMonitor(client).change(of: entry) {
-            guard options.allowsUpdates, case .updated(let current) = change, current.lease == lease else {
-                return true
+    /// Polls are prompt. The reads set a limit if those go to a frozen node, or the client has no connections for them.
+    ///
+    /// - Returns: why the key no longer stands for this holder; nil on cancellation.
+    func waitForLoss(of fence: UInt64, _ lease: VikClient.Lease) async -> String? {
+        let held = HeldKey(key: key, fence: fence, lease: lease, allowsUpdates: options.allowsUpdates)
+        let claim = Claim(held, ttl: options.ttl, confirmedAt: .now, pool.dialer)
+        return await withDiscardingTaskGroup { group in
+            group.addTask { try? await self.poll(claim) }
+            defer { group.cancelAll() }
+            return await client.keyChecks.confirmUntilLost(claim, pool)
+        }
+    }
+
+    private func poll(_ claim: Claim<HeldKey>) async throws {
+        await pool.dialer.sleep(until: .now + Self.pollDelay)
+        guard !Task.isCancelled, try await pool.holderPolls.enter(until: nil) else { return }
+        defer { pool.holderPolls.leave() }
+        var entry = VikClient.Entry(key: key, value: "", version: claim.subject.fence)
+        while let change = try await KeyMonitor(client).change(of: entry) {
+            guard case .updated(let current) = change,
+                claim.subject.isHeld(version: current.version, lease: current.lease?.id)
+            else {
+                return claim.lose(because: HeldKey.lossReason)
             }
             entry = current
         }
-        return false
     }
 
     /// Gives the key an expiry of its own, so that it outlives the lease.

@@ -116,7 +116,7 @@ struct LockQueue: Sendable {
         // Others may have joined in between.
         guard try await !join(), isUsable else { return }
         await withTaskGroup { [self] group in
-            group.addTask { _ = await KeyMonitor(client).change(of: ahead.nearest, until: deadline) }
+            group.addTask { try? await KeyMonitor(client).waitForChange(of: ahead.nearest, until: deadline) }
             group.addTask {
                 while !Task.isCancelled {
                     try? await Task.sleep(for: .seconds(ahead.count))

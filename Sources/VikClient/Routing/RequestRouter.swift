@@ -21,6 +21,12 @@ struct RequestRouter: Sendable {
         var forwards: Bool
         /// When to try redirects again, if forwarding was only a fallback.
         var forwardsUntil: Instant?
+
+        mutating func moveOn(endpointCount: Int) {
+            position = (position + 1) % endpointCount
+            turn += 1
+            shortcut = nil
+        }
     }
 
     static let defaultMaxAttempt = Duration.seconds(3)
@@ -74,6 +80,8 @@ struct RequestRouter: Sendable {
         var isLate = false
         /// Whether a node has got the request, and has then been silent for as long as it may.
         var hasMetSilence: Bool = false
+        /// False while the call looks behind its endpoints for a node that a redirect has failed to reach.
+        var followsRedirects: Bool = true
 
         var isStrict: Bool { deadline != nil }
         var isOver: Bool {
@@ -104,12 +112,9 @@ struct RequestRouter: Sendable {
     }
 
     /// Makes the next endpoint the first to try.
-    mutating func moveOn() {
-        route.position = (route.position + 1) % endpoints.count
-        route.turn += 1
-        route.shortcut = nil
-    }
+    mutating func moveOn() { route.moveOn(endpointCount: endpoints.count) }
 
+    var hasConnection: Bool { connection != nil }
     var proxyRoute: String? { ProxyRoute.label(turn: route.turn, endpointCount: endpoints.count) }
 
     /// How long the first node may be silent, so that there is time left for others.
@@ -153,10 +158,11 @@ struct RequestRouter: Sendable {
             let timeForElection = min((deadline - start) / 2, maxAttempt)
             call.isLate = schedule.hasTriedOthers && now - start >= timeForElection
             var isOverloaded = false
-            switch try await attempt(request, &call) {
+            let outcome = try await attempt(request, &call)
+            switch outcome {
             case .responded(let response) where response.status == 410 && request.readsHistory: gone = response
             case .responded(let response):
-                if response.status == 401, let rejected = token.take(), let shared = dialer.token {
+                if response.isDenial, let rejected = token.take(), let shared = dialer.token {
                     let isReplaced = await shared.replace(
                         rejected: rejected, until: tokenDeadline, on: dialer.group.any())
                     if isReplaced { continue }
@@ -184,6 +190,14 @@ struct RequestRouter: Sendable {
             if isStrict, attemptTime >= call.silence { call.silence *= 2 }
             if attemptTime >= Self.suspiciousSilence { dialer.resolver.prefetch(endpoints.map(\.host)) }
             if Task.isCancelled, attemptTime < Self.suspiciousSilence { break }
+            let isMisdirectedRead = if case .misdirected = outcome { !request.isWrite } else { false }
+            let needsAnotherNode = isMisdirectedRead || (gone != nil && endpoints.count == 1)
+            let redials = needsAnotherNode && schedule.redial(at: .now)
+            call.followsRedirects = !(redials && isMisdirectedRead)
+            if redials {
+                moveOn()
+                continue
+            }
             let step = schedule.fail(at: .now, isTemporary: request.isPatient)
             route.position = schedule.position
             // New connections would only add to an overload.
@@ -265,6 +279,7 @@ struct RequestRouter: Sendable {
                 let hasKey = idempotencyKey(routed, call) != nil
                 return routed.maySucceedLater(response, hasKey: hasKey) ? .busy(response) : .responded(response)
             }
+            guard call.followsRedirects else { return .misdirected("\(target) redirects to \(next), which has failed") }
             guard next.isSecure == target.isSecure else {
                 return .misdirected("\(target) redirects to \(next): all nodes must use the same scheme")
             }

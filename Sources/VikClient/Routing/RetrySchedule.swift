@@ -9,6 +9,10 @@ package struct RetrySchedule: Sendable {
         case giveUp
     }
 
+    /// A load balancer that picks at random then misses one of three nodes twice in a million searches, and one of five
+    /// once in a thousand.
+    package static let maxRedials: Int = 32
+
     /// The endpoint of the current attempt.
     package private(set) var position: Int
     package private(set) var failures = 0
@@ -18,6 +22,7 @@ package struct RetrySchedule: Sendable {
     private let triesEveryEndpoint: Bool
     /// Whether any attempt has failed for a reason that may pass.
     private var hasTemporaryFailure = false
+    private var redials: Int = 0
 
     /// - Parameters:
     ///   - deadline: nil to retry for ever.
@@ -33,6 +38,17 @@ package struct RetrySchedule: Sendable {
     package var hasTriedOthers: Bool { failures + 1 >= endpointCount }
     /// Whether every endpoint has failed.
     package var hasTriedAll: Bool { failures >= endpointCount }
+
+    /// For a request that only another node can serve. Behind a load balancer, a new connection may reach that one.
+    ///
+    /// - Returns: whether to open one at once, at the next endpoint. Otherwise the attempt has failed.
+    package mutating func redial(at now: ContinuousClock.Instant) -> Bool {
+        if let deadline, now >= deadline { return false }
+        guard redials < Self.maxRedials else { return false }
+        redials += 1
+        position = (position + 1) % endpointCount
+        return true
+    }
 
     /// Ends the current attempt, and moves to the next endpoint.
     ///

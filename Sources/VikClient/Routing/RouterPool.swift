@@ -1,14 +1,7 @@
+import Logging
 import NIOCore
 import NIOPosix
 import Synchronization
-
-/// The steps of waiting for a node, for a progress display.
-package enum WaitEvent: Sendable {
-    case began
-    /// All endpoints have failed, and will be tried again.
-    case retrying(VikError)
-    case ended
-}
 
 /// How long a request waits for each node.
 package struct AttemptTimeouts: Sendable {
@@ -18,56 +11,149 @@ package struct AttemptTimeouts: Sendable {
     package var maxAttempt = RequestRouter.defaultMaxAttempt
 }
 
+/// A kind of request with a limit of its own, so that it never waits behind another kind.
+enum Lane {
+    case calls
+    /// Long polls for missing keys. The caller has a place in ``RouterPool/missingKeyPolls``.
+    case polls
+    /// The requests that take a lock or a lease.
+    case steps
+    case releases
+    /// Renewals and reads of held keys, which their ``ClaimSchedule`` limits.
+    case confirmations
+
+    /// Such requests run on an event loop, and share connections that calls never take.
+    fileprivate var isBackground: Bool { self != .calls && self != .polls }
+}
+
 /// Shares a limited number of routers, each with one connection, among tasks. Thread-safe.
 final class RouterPool: Sendable {
     private struct State {
-        /// Has no connection, and the most recently learned route.
-        var template: RequestRouter
-        var idle: [RequestRouter] = []
+        /// The most recently learned.
+        var route: RequestRouter.Route
+        private var foreground: [RequestRouter] = []
+        private var background: [RequestRouter] = []
+
+        init(route: RequestRouter.Route) {
+            self.route = route
+        }
+
+        mutating func withIdleRouters<Value>(of lane: Lane, _ body: (inout [RequestRouter]) -> Value) -> Value {
+            lane.isBackground ? body(&background) : body(&foreground)
+        }
     }
 
+    private static let maxBackgroundRequests: Int = 16
+    private static let maxPolledKeys: Int = 256
+
+    let endpoints: [APITarget]
     let dialer: Dialer
-    let observer: @Sendable (WaitEvent) -> Void
+    /// For work on ``executor``, where the application's log handler must not run.
+    let backgroundDialer: Dialer
+    let executor: EventLoopTaskExecutor
+    let notice: WaitingNotice
+    let facts = ClusterFacts()
+    /// Each place is for one key, whose long polls take up to two connections.
+    let holderPolls: Turnstile
+    let waiterPolls: Turnstile
+    let missingKeyPolls: Turnstile
+    private let turnstiles: [Lane: Turnstile]
+    private let usesIdempotencyKeys: Bool
     private let state: Mutex<State>
-    private let turnstile: Turnstile
 
     init(_ endpoints: [APITarget], _ configuration: VikClient.Configuration) {
-        dialer = Dialer(
+        let dialer = Dialer(
             group: configuration.eventLoopGroup ?? MultiThreadedEventLoopGroup.singleton,
             trust: configuration.tls?.trust, token: SharedToken(configuration.token, configuration.tokenProvider),
             resolver: configuration.resolver ?? HostResolver(), logger: configuration.logger)
-        observer = configuration.observer
-        var template = RequestRouter(endpoints, dialer)
-        template.choosesIdempotencyKeys = configuration.usesIdempotencyKeys
-        state = Mutex(State(template: template))
-        turnstile = Turnstile(places: configuration.maxConnections, dialer)
+        func turnstile(atMost places: Int, descriptorsPerPlace: Int) -> Turnstile {
+            Turnstile(places: max(1, min(places, Platform.descriptorLimit / descriptorsPerPlace)), dialer)
+        }
+        var backgroundDialer = dialer
+        backgroundDialer.logger = dialer.logger.map { own in Logger(label: own.label) { _ in DeferringLogHandler(own) }
+        }
+        self.endpoints = endpoints
+        self.dialer = dialer
+        self.backgroundDialer = backgroundDialer
+        executor = EventLoopTaskExecutor(dialer)
+        notice = WaitingNotice(configuration.waitingStyle)
+        holderPolls = turnstile(atMost: Self.maxPolledKeys, descriptorsPerPlace: 8)
+        waiterPolls = turnstile(atMost: Self.maxPolledKeys, descriptorsPerPlace: 8)
+        missingKeyPolls = Turnstile(places: configuration.maxConnections, dialer)
+        turnstiles = [
+            .calls: Turnstile(places: configuration.maxConnections, dialer),
+            .steps: turnstile(atMost: Self.maxBackgroundRequests, descriptorsPerPlace: 16),
+            .releases: turnstile(atMost: Self.maxBackgroundRequests, descriptorsPerPlace: 16),
+        ]
+        usesIdempotencyKeys = configuration.usesIdempotencyKeys
+        state = Mutex(State(route: RequestRouter(endpoints, dialer).route))
     }
 
     /// A router outside the pool, for work that must neither wait for other requests nor hold them up.
-    func dedicatedRouter() -> RequestRouter { state.withLock { $0.template } }
+    func dedicatedRouter() -> RequestRouter { makeRouter(dialer, route: state.withLock { $0.route }) }
 
-    func moveOn() { state.withLock { $0.template.moveOn() } }
+    func moveOn() { state.withLock { $0.route.moveOn(endpointCount: endpoints.count) } }
 
     func send(
-        _ request: APIRequest, until deadline: Instant, _ attemptTimeouts: AttemptTimeouts
+        _ request: APIRequest, in lane: Lane, until deadline: Instant, _ attemptTimeouts: AttemptTimeouts
     ) async throws(VikError) -> APIResponse {
-        guard try await turnstile.enter(until: deadline) else {
-            throw VikError(.unavailable, "timed out waiting for one of the client's maxConnections")
+        guard lane.isBackground else { return try await sendInTurn(request, lane, deadline, attemptTimeouts) }
+        return try await withTaskExecutorPreference(executor) { () async throws(VikError) in
+            try await sendInTurn(request, lane, deadline, attemptTimeouts)
         }
-        var (router, route) = state.withLock { ($0.idle.popLast() ?? $0.template, $0.template.route) }
-        router.route = route
-        router.maxAttempt = attemptTimeouts.maxAttempt
-        if request.isPatient { observer(.began) }
-        defer {
-            if request.isPatient { observer(.ended) }
-            state.withLock { state in
-                if router.route != route { state.template.route = router.route }
-                state.idle.append(router)
+    }
+
+    /// It has the client's current route and, if there is an idle one, a connection.
+    func takeRouter(for lane: Lane) -> RequestRouter {
+        state.withLock { state in
+            guard var router = state.withIdleRouters(of: lane, { $0.popLast() }) else {
+                return makeRouter(lane.isBackground ? backgroundDialer : dialer, route: state.route)
             }
-            turnstile.leave()
+            router.route = state.route
+            return router
         }
-        return try await router.send(request, until: deadline, isStrict: attemptTimeouts.isStrict) {
-            observer(.retrying($0))
+    }
+
+    func giveBack(_ router: RequestRouter, from lane: Lane) {
+        state.withLock { state in
+            state.withIdleRouters(of: lane) { $0.insert(router, at: router.hasConnection ? $0.endIndex : 0) }
         }
+    }
+
+    private func makeRouter(_ dialer: Dialer, route: RequestRouter.Route) -> RequestRouter {
+        var router = RequestRouter(endpoints, dialer)
+        router.route = route
+        router.choosesIdempotencyKeys = usesIdempotencyKeys
+        return router
+    }
+
+    private func sendInTurn(
+        _ request: APIRequest, _ lane: Lane, _ deadline: Instant, _ attemptTimeouts: AttemptTimeouts
+    ) async throws(VikError) -> APIResponse {
+        let turnstile = turnstiles[lane]
+        if let turnstile, try await !turnstile.enter(until: deadline) {
+            let obstacle = lane == .calls ? "one of the client's maxConnections" : "the client's other locks and leases"
+            throw VikError(.unavailable, "timed out waiting for \(obstacle)")
+        }
+        var router = takeRouter(for: lane)
+        router.maxAttempt = attemptTimeouts.maxAttempt
+        let route = router.route
+        let logger = router.dialer.logger
+        let start = Instant.now
+        // A lease that is not revoked expires, so that wait concerns nobody.
+        let notice: WaitingNotice? = request.isPatient && lane != .releases ? notice : nil
+        notice?.beginCall()
+        defer {
+            notice?.endCall()
+            if router.route != route { state.withLock { $0.route = router.route } }
+            giveBack(router, from: lane)
+            turnstile?.leave()
+        }
+        let response = try await router.send(request, until: deadline, isStrict: attemptTimeouts.isStrict) {
+            if !Task.isCancelled { notice?.noteFailure($0, since: start, logger) }
+        }
+        facts.note(response)
+        if !response.isTemporaryFailure { notice?.noteSuccess(logger) }
+        return response
     }
 }

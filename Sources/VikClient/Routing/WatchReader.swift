@@ -18,7 +18,8 @@ struct WatchReader: Sendable {
 
     private let endpoints: [APITarget]
     private let dialer: Dialer
-    private let observer: @Sendable (WaitEvent) -> Void
+    private let notice: WaitingNotice
+    private let facts: ClusterFacts
     private let query: String
     private let wantsState: Bool
     private let timeout: Duration
@@ -47,7 +48,8 @@ struct WatchReader: Sendable {
         dialer = pool.dialer
         current = router.route.position
         turn = router.route.turn
-        observer = pool.observer
+        notice = pool.notice
+        facts = pool.facts
         self.query = query
         self.position = position
         self.wantsState = wantsState
@@ -60,6 +62,7 @@ struct WatchReader: Sendable {
     /// - Throws: if the watch cannot continue, or the task is cancelled.
     mutating func next() async throws(VikError) -> WatchLine {
         let line = try await receive()
+        facts.markReached()
         cluster = line.content.cluster ?? cluster
         switch line.content.type {
         case "reset": position = nil
@@ -118,13 +121,13 @@ struct WatchReader: Sendable {
 
     /// Tries the endpoints in turn until one of them serves the watch.
     private mutating func connect() async throws(VikError) {
-        observer(.began)
-        defer { observer(.ended) }
-        let deadline = Instant.now + timeout
+        notice.beginCall()
+        defer { notice.endCall() }
+        let start = Instant.now
+        let deadline = start + timeout
         // A node that has just installed a snapshot has no old entries, but others may.
         var endpointsWithoutEntries: Set<Int> = []
         var reason = "cancelled"
-        var hasWarned = false
         var schedule = RetrySchedule(
             endpointCount: endpoints.count, first: current, deadline: hasBegun ? nil : deadline,
             triesEveryEndpoint: !isStrict)
@@ -146,7 +149,7 @@ struct WatchReader: Sendable {
                     if rejection.code == .gone {
                         endpointsWithoutEntries.insert(current)
                     } else if !error.isTemporary, !outlasts(rejection, status: response.status) {
-                        guard rejection.code == .unauthorized, let rejected = token.take() else { throw rejection }
+                        guard rejection.isDenial, let rejected = token.take() else { throw rejection }
                         guard await replaceToken(rejected) else { throw rejection }
                         continue
                     }
@@ -154,6 +157,10 @@ struct WatchReader: Sendable {
             }
             dialer.logger?.debug("watch failed to start", metadata: ["reason": "\(reason)"])
             let isGoneEverywhere = endpointsWithoutEntries.count == endpoints.count
+            if isGoneEverywhere, endpoints.count == 1, schedule.redial(at: .now) {
+                turn += 1
+                continue
+            }
             // The other nodes may never return, as after `vikdb recover`.
             let hasWaitedForOthers = Instant.now >= deadline && schedule.hasTriedOthers
             if !endpointsWithoutEntries.isEmpty, isGoneEverywhere || hasWaitedForOthers {
@@ -165,11 +172,7 @@ struct WatchReader: Sendable {
             dialer.resolver.prefetch(endpoints.map(\.host))
             if step == .giveUp { break }
             guard case .pause(let duration) = step else { continue }
-            observer(.retrying(VikError(.unavailable, reason)))
-            if hasBegun, !hasWarned, Instant.now >= deadline, !Task.isCancelled {
-                dialer.logger?.warning("a watch has lost the cluster, and keeps trying: \(reason)")
-                hasWarned = true
-            }
+            if !Task.isCancelled { notice.noteFailure(VikError(.unavailable, reason), since: start, dialer.logger) }
             await dialer.pause(duration, notBeyond: limit.deadline)
         }
         throw VikError(.unavailable, reason)
@@ -222,6 +225,7 @@ struct WatchReader: Sendable {
         connection = try await dialer.openStream(
             path, at: endpoints[current], route: route, connectLimit: limit, responseLimit: limit)
         hasBegun = true
+        notice.noteSuccess(dialer.logger)
         received = ByteBuffer()
         searched = 0
     }

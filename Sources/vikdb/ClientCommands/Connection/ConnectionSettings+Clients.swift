@@ -2,6 +2,7 @@ import Glibc
 import Logging
 import VikClient
 import VikCommandLine
+import VikPlatform
 
 /// The clients of commands.
 extension ConnectionSettings {
@@ -9,12 +10,14 @@ extension ConnectionSettings {
     ///
     /// - Parameter command: the name that warnings start with.
     func client(for command: String, timeout: Duration) throws(CommandFailure) -> VikClient {
-        var settings = self
-        settings.warnOfReload = { StandardError.warn(command, $0) }
-        var configuration = try settings.commandConfiguration()
+        var configuration = try commandConfiguration()
         for warning in warnings { StandardError.warn(command, warning) }
         configuration.logger = Logger(label: command) { WarningPrinter(command: $0) }
-        configuration.observer = WaitingNotice.observe
+        configuration.waitingStyle.delay = .milliseconds(700)
+        configuration.waitingStyle.explain = { CommandFailure($0).sentence }
+        if isatty(STDERR_FILENO) == 1 {
+            configuration.waitingStyle.showProgress = { StandardError.writeProgress(LogText.escaped($0)) }
+        }
         return VikClient(targets: endpoints, timeout: timeout, configuration: configuration)
     }
 

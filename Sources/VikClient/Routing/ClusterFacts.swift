@@ -1,0 +1,27 @@
+import NIOCore
+import Synchronization
+
+/// What a client has learned about its cluster, from whichever call. Thread-safe.
+final class ClusterFacts: Sendable {
+    /// A node that was down during a search may come back with more.
+    private static let historySearchInterval: Duration = .seconds(10)
+
+    private let isReached = Atomic(false)
+    private let historySearch = Mutex<(start: UInt64, expiry: Instant)>((0, .now))
+
+    /// Whether a node has ever responded. Until then, the endpoints may simply be wrong.
+    var hasBeenReached: Bool { isReached.load(ordering: .relaxed) }
+
+    func markReached() { isReached.store(true, ordering: .relaxed) }
+
+    /// Another server's response does not count.
+    func note(_ response: APIResponse) {
+        if !hasBeenReached, response.body.readableBytesView.starts(with: #"{"success":"#.utf8) { markReached() }
+    }
+
+    /// The version before which a recent search found no history at any node; otherwise 0.
+    var historyStart: UInt64 {
+        get { historySearch.withLock { .now < $0.expiry ? $0.start : 0 } }
+        set { historySearch.withLock { $0 = (newValue, .now + Self.historySearchInterval) } }
+    }
+}

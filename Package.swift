@@ -152,6 +152,9 @@ let package = Package(
             path: "Tests/VikSimulator", swiftSettings: strict),
         .executableTarget(
             name: "VikSoak", dependencies: ["VikSimulator", arguments], path: "Tests/VikSoak", swiftSettings: strict),
+        .executableTarget(
+            name: "VikScenarioDriver", dependencies: ["VikClient"], path: "Tests/VikScenarioDriver",
+            swiftSettings: strict),
         .executableTarget(name: "VikLint", path: "Tests/VikLint", swiftSettings: strict),
 
         testTarget("VikWireTests", ["VikWire", "CVikZlib"]),

@@ -192,19 +192,6 @@ extension ProcessTests {
             }
         }
 
-        @Test(.tags(.realTime)) func aLockSurvivesAProgramThatBlocksEveryThread() async throws {
-            try await withCluster { _, db in
-                let isHeld = try await db.withLock("lock", ttl: .seconds(6)) { fence in
-                    let end = ContinuousClock.now + .seconds(8)
-                    await withDiscardingTaskGroup { group in
-                        for _ in 0..<256 { group.addTask { while .now < end {} } }
-                    }
-                    return try await db.get("lock")?.version == fence
-                }
-                #expect(isHeld)
-            }
-        }
-
         @Test func lockAcquisitionCostsTheSameHoweverManyTasksWait() async throws {
             try await withCluster { _, db in
                 let before = try await db.put("mark", "")

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Measures the Python client: many tasks at one lock, many held locks, and the cost of a get or put.
+"""Measures the Python client: many tasks at one lock, and the cost of a get or put.
 
     make build
     scripts/python-client-test.sh --version        # installs h11
@@ -17,7 +17,6 @@ import statistics
 import subprocess
 import sys
 import tempfile
-import threading
 import time
 from collections.abc import Callable
 from pathlib import Path
@@ -33,7 +32,6 @@ from vikdb._cluster import Cluster  # noqa: E402
 
 TASKS = 1_000
 DESCRIPTORS = 64
-HELD_LOCKS = 100
 CALLS = 3_000
 # Between two copies of the same code, the CPU time of a call differs by about this much.
 NOISE = 1.02
@@ -96,19 +94,6 @@ def compete() -> bool:
     return turns() < TASKS
 
 
-def hold_many_locks() -> bool:
-    db = vikdb.Client()
-    locks = [db.lock(f"locks/{number}", ttl=5).acquire() for number in range(HELD_LOCKS)]
-    time.sleep(6)
-    threads = threading.active_count() - 1
-    held = sum(lock.held for lock in locks)
-    print(f"{held} of {HELD_LOCKS} locks stayed held beyond their ttl, with {threads} background thread and "
-          f"{open_descriptors()} descriptors")
-    for lock in locks:
-        lock.release()
-    return held == HELD_LOCKS and threads == 1
-
-
 def load_client(commit: str, directory: str) -> ModuleType:
     archive = subprocess.check_output(["git", "-C", ROOT, "archive", commit, SOURCES])
     subprocess.run(["tar", "-xC", directory], input=archive, check=True)
@@ -149,7 +134,6 @@ def compare_calls(baseline: str | None) -> None:
 STEPS: dict[str, Callable[[], bool]] = {
     "queue": lambda: asyncio.run(pass_one_lock()),
     "compete": compete,
-    "hold": hold_many_locks,
 }
 
 
@@ -170,7 +154,6 @@ def main() -> None:
                 print(finish(queue), finish(competitor), sep="\n", flush=True)
             finally:
                 competitor.kill()
-        print(finish(start("hold")), flush=True)
         compare_calls(options.baseline)
 
 

@@ -26,7 +26,7 @@ COMPUTING_TARGETS = (
 SLOWEST_JOB = "VikGatewayTests/API"
 SLOW_JOBS = re.compile(
     r"ContinuousBackup|SnapshotCatchUp|Recipe|Membership|SwiftClient|BackupAndRecovery|StorageBenchmark|Lock|Undo"
-    r"|Vik(DB|Gateway|Network|Transport)Tests|test_lock|Deployment|NetworkRoute|SetupMachine"
+    r"|Vik(DB|Gateway|Network|Transport)Tests|test_lock|test_scenarios|Deployment|NetworkRoute|SetupMachine"
 )
 SWIFT_SUMMARY = re.compile(r"^.{0,4}Test run with ([1-9]\d*) test", re.MULTILINE)
 PYTEST_SUMMARY = re.compile(r"^(?:\d+ failed, )?([1-9]\d*) passed", re.MULTILINE)

@@ -1,10 +1,13 @@
 import asyncio
 import inspect
 import os
+import shutil
+import ssl
+import subprocess
 import uuid
 
 import pytest
-from support import FakeNode, Program
+from support import AUTHORITY, CERTIFICATES, IDENTITY, FakeNode, Program
 
 import vikdb
 from vikdb.testing import Cluster
@@ -20,6 +23,34 @@ def cluster():
     # A busy machine must not cause an election: some requests are sent only once, and a replay omits results.
     with Cluster(flags=["-election-timeout", "3000-4000"]) as cluster:
         yield cluster
+
+
+@pytest.fixture(scope="module")
+def secure_cluster(tmp_path_factory):
+    """Requires a client certificate."""
+    key_file = shutil.copy(CERTIFICATES / "node.key", tmp_path_factory.mktemp("tls"))
+    os.chmod(key_file, 0o600)
+    flags = ["-tls-cert-file", CERTIFICATES / "node.pem", "-tls-key-file", key_file, "-tls-client-ca-file", AUTHORITY]
+    tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    tls.load_verify_locations(AUTHORITY)
+    tls.load_cert_chain(*IDENTITY.values())
+    with Cluster(1, [str(flag) for flag in flags], tls=tls) as cluster:
+        yield cluster
+
+
+@pytest.fixture(scope="module")
+def guarded_node():
+    """Enforces tokens. Returns its URL, and a function that creates a token."""
+
+    def run(*arguments):
+        line = ["vikdb", "token", *arguments, "-endpoints", cluster.nodes[0].url]
+        return subprocess.run(line, env=environment, check=True, capture_output=True, text=True).stdout
+
+    with Cluster(1) as cluster:
+        environment = dict(os.environ)
+        environment["VIKDB_TOKEN"] = run("create", "ops", "-allow", "admin").strip()
+        run("mode", "enforce")
+        yield cluster.nodes[0].url, run
 
 
 @pytest.fixture

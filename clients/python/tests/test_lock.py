@@ -20,7 +20,6 @@ from support import (
     REPOSITORY,
     Reply,
     cli,
-    endpoints_from,
     eventually,
     failure,
     relay,
@@ -271,26 +270,6 @@ def test_a_paused_holder_knows_at_once_that_it_has_lost(cluster, db, key, progra
         assert db.get(key).version == lock.fence
 
 
-@pytest.mark.real_time
-def test_a_holder_keeps_its_lock_while_the_leader_is_frozen(vikdb_cluster):
-    leader = vikdb_cluster.leader()
-    db = vikdb.Client(endpoints_from(vikdb_cluster, leader), timeout=PATIENCE)
-    with db.lock("a", ttl=12) as lock:
-        leader.freeze()
-        frozen_at = _keeper.now()
-        eventually(lambda: lock._recipe.keeper.claim.confirmed_at > frozen_at or not lock.held)
-        assert lock.held
-
-
-def test_a_deleted_key_is_noticed_while_the_holders_node_is_frozen(vikdb_cluster):
-    leader = vikdb_cluster.leader()
-    with pytest.raises(vikdb.LockLost), vikdb.Client(endpoints_from(vikdb_cluster, leader)).lock("a", ttl=600) as lock:
-        leader.freeze()
-        vikdb.Client([url for url in vikdb_cluster.endpoints if url != leader.url], timeout=PATIENCE).delete("a")
-        was_noticed = lock.lost.wait(PATIENCE)
-    assert was_noticed
-
-
 def test_a_waiter_outlasts_an_outage_that_costs_its_lease(threads):
     def wait_with_short_lease():
         with db.lock("a", ttl=2, wait=PATIENCE):
@@ -307,22 +286,6 @@ def test_a_waiter_outlasts_an_outage_that_costs_its_lease(threads):
         eventually(lambda: tickets(db, "a") not in ([], first_tickets))
         db.delete("a")
         assert waiter.result()
-
-
-def test_a_wait_for_a_cluster_that_never_responded_ends_at_the_timeout(fake_node):
-    with pytest.raises(vikdb.Unavailable), vikdb.Client(fake_node(HANG_UP).url, timeout=0.1).lock("a"):
-        pass
-
-
-def test_a_client_that_has_reached_its_cluster_waits_out_an_outage_for_a_new_lock(fake_node):
-    node = fake_node(success(version=1), HANG_UP)
-    db = vikdb.Client(node.url)
-    db.put("a", "")
-    db._session.block_router.timeout = 0.05
-    began = time.monotonic()
-    with pytest.raises(vikdb.Unavailable), db.lock("a", wait=0.5):
-        pass
-    assert time.monotonic() - began >= 0.5
 
 
 async def test_a_lease_block_deletes_its_keys_at_its_end(async_db, key):

@@ -4,11 +4,10 @@ import pickle
 import threading
 
 import pytest
-from support import HANG_UP, PATIENCE, Reply, cli, endpoints_from, eventually, failure, restore
+from support import HANG_UP, PATIENCE, Reply, eventually, failure
 
 import vikdb
 from vikdb import _snapshot, _watch_reader, txn
-from vikdb.testing import Cluster
 
 
 def texts(snapshot):
@@ -104,27 +103,6 @@ def test_a_mirror_ages_while_it_is_rejected_and_then_resumes(fake_node, caplog):
         assert list(mirror.snapshot()) == ["old"]
         accept.set()
         assert mirror.wait(PATIENCE)
-
-
-def test_a_mirror_leaves_a_frozen_node(vikdb_cluster):
-    frozen, *others = vikdb_cluster.nodes
-    with vikdb.Client(endpoints_from(vikdb_cluster, frozen)).mirror("") as mirror:
-        frozen.freeze()
-        vikdb.Client([node.url for node in others], timeout=PATIENCE).put("a", "1")
-        assert mirror.wait(PATIENCE)
-        assert texts(mirror.snapshot()) == {"a": "1"}
-
-
-def test_a_mirror_and_a_registration_recover_from_a_restore(tmp_path):
-    with Cluster(1) as cluster:
-        db = vikdb.Client(cluster.endpoints, timeout=PATIENCE)
-        db.put("kept", "before")
-        assert cli(cluster, "backup", tmp_path / "backup").returncode == 0
-        db.put("kept", "after")
-        db.put("dropped", "after")
-        with db.register("service", "up", ttl=600), db.mirror("") as mirror:
-            restore(cluster, tmp_path / "backup")
-            eventually(lambda: texts(mirror.snapshot()) == {"kept": "before", "service": "up"})
 
 
 def test_a_change_copies_only_a_small_part_of_a_snapshot():

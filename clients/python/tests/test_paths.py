@@ -3,40 +3,17 @@
 import contextlib
 import http.client
 import json
-import re
 import socket
-import subprocess
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from support import PATIENCE, REPOSITORY, eventually, success
+from proxies import nginx
+from support import PATIENCE, eventually, success
 
 import vikdb
-from vikdb import _keeper, _resolver, txn
-from vikdb._cluster import _reserve_port
+from vikdb import _resolver, txn
 from vikdb.testing import Cluster
-
-
-@contextlib.contextmanager
-def nginx(cluster, directory):
-    """Configured as in the manual. Yields its address."""
-    page = (REPOSITORY / "docs/operations.md").read_text(encoding="utf-8")
-    (rules,) = re.findall(r"```nginx\n(.*?)```", page, re.DOTALL)
-    for number, url in enumerate(cluster.endpoints, start=1):
-        rules = rules.replace(f"10.0.0.{number}:8080", url.removeprefix("http://"))
-    folders = " ".join(f"{name}_temp_path {name};" for name in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))
-    with _reserve_port() as reservation:
-        address = f"127.0.0.1:{reservation.getsockname()[1]}"
-        rules = rules.replace("listen 80;", f"listen {address};")
-        main = "daemon off; master_process off; pid nginx.pid; events {}"
-        (directory / "nginx.conf").write_text(f"{main} http {{ access_log off; {folders} {rules} }}")
-        with subprocess.Popen(["nginx", "-p", directory, "-e", "error.log", "-c", "nginx.conf"]) as process:
-            try:
-                vikdb.Client(address, timeout=PATIENCE).get("a")
-                yield address
-            finally:
-                process.kill()
 
 
 @pytest.fixture(scope="module")
@@ -82,22 +59,6 @@ def test_a_snapshot_scan_stays_at_its_node_behind_nginx(proxied, key):
         page = fetch(proxied[1], page["next_path"])
         count += len(page["items"])
     assert count == 9
-
-
-@pytest.mark.real_time
-def test_calls_locks_and_mirrors_survive_a_frozen_node_behind_nginx(proxied, key):
-    db = vikdb.Client(proxied[1])
-    with db.lock(key + "/lock", ttl=8) as lock, db.mirror(key) as mirror:
-        node = node_behind(proxied, db._router.route, db._router.route.turn)
-        node.freeze()
-        try:
-            frozen_at = _keeper.now()
-            assert db.increment(key) == 1
-            eventually(lambda: key in mirror.snapshot())
-            eventually(lambda: lock._recipe.keeper.claim.confirmed_at > frozen_at or not lock.held)
-            assert lock.held
-        finally:
-            node.thaw()
 
 
 class Balancer:

@@ -1,7 +1,8 @@
 import pytest
-from support import eventually, failure, success
+from support import PATIENCE, cli, eventually, failure, restore, success
 
 import vikdb
+from vikdb.testing import Cluster
 
 
 def test_a_key_is_present_for_exactly_the_block(db, key):
@@ -73,3 +74,12 @@ async def test_a_key_is_present_from_start_to_close(db, async_db, key):
         registrations[0].close()
         await registrations[1].close()
     assert list(db.scan(key)) == []
+
+
+def test_a_key_is_stored_again_after_a_restore(tmp_path):
+    with Cluster(1) as cluster:
+        db = vikdb.Client(cluster.endpoints, timeout=PATIENCE)
+        assert cli(cluster, "backup", tmp_path / "backup").returncode == 0
+        with db.register("service", "up", ttl=600):
+            restore(cluster, tmp_path / "backup")
+            eventually(lambda: db.get("service"))

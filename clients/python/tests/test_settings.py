@@ -1,20 +1,12 @@
 """Endpoints, tokens and TLS."""
 
-import os
 import pickle
-import shutil
 import ssl
-import subprocess
 
 import pytest
-from support import PATIENCE, REPOSITORY, Reply, success
+from support import AUTHORITY, CERTIFICATES, IDENTITY, PATIENCE, Reply, success
 
 import vikdb
-from vikdb.testing import Cluster
-
-CERTIFICATES = REPOSITORY / "Tests/Certificates"
-IDENTITY = {"cert_file": CERTIFICATES / "client.pem", "key_file": CERTIFICATES / "client.key"}
-AUTHORITY = CERTIFICATES / "authority.pem"
 
 WAYS_TO_SAVE = {
     "plain": lambda text: text.encode(),
@@ -25,32 +17,9 @@ WAYS_TO_SAVE = {
 }
 
 
-@pytest.fixture(scope="module")
-def secure_node(tmp_path_factory):
-    """Requires a client certificate."""
-    key_file = shutil.copy(CERTIFICATES / "node.key", tmp_path_factory.mktemp("tls"))
-    os.chmod(key_file, 0o600)
-    flags = ["-tls-cert-file", CERTIFICATES / "node.pem", "-tls-key-file", key_file, "-tls-client-ca-file", AUTHORITY]
-    tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    tls.load_verify_locations(AUTHORITY)
-    tls.load_cert_chain(*IDENTITY.values())
-    with Cluster(1, [str(flag) for flag in flags], tls=tls) as cluster:
-        yield cluster.nodes[0].url
-
-
-@pytest.fixture(scope="module")
-def guarded_node():
-    """Enforces tokens. Returns its URL, and a function that creates a token."""
-
-    def run(*arguments):
-        line = ["vikdb", "token", *arguments, "-endpoints", cluster.nodes[0].url]
-        return subprocess.run(line, env=environment, check=True, capture_output=True, text=True).stdout
-
-    with Cluster(1) as cluster:
-        environment = dict(os.environ)
-        environment["VIKDB_TOKEN"] = run("create", "ops", "-allow", "admin").strip()
-        run("mode", "enforce")
-        yield cluster.nodes[0].url, run
+@pytest.fixture
+def secure_node(secure_cluster):
+    return secure_cluster.nodes[0].url
 
 
 @pytest.mark.parametrize(
@@ -140,19 +109,6 @@ def test_a_token_gets_exactly_its_rights(guarded_node):
         vikdb.Client(url).get("shop/lock")
 
 
-def test_a_rejected_token_is_read_again_from_its_file(guarded_node, tmp_path):
-    url, token_command = guarded_node
-    file = tmp_path / "token"
-    file.write_text("app.outdated")
-    db = vikdb.Client(url, token_file=file, timeout=PATIENCE)
-    with pytest.raises(vikdb.AccessDenied):
-        db.put("app/a", "b")
-    file.write_text(token_command("create", "app", "-allow", "write:app/"))
-    assert db.put("app/a", "b") > 0
-    file.write_text(token_command("create", "wider", "-allow", "write:app/,write:more/"))
-    assert db.put("more/a", "b") > 0
-
-
 @pytest.mark.parametrize("way", WAYS_TO_SAVE)
 def test_a_ca_file_works_however_it_was_saved(secure_node, tmp_path, key, way):
     (tmp_path / "ca.pem").write_bytes(WAYS_TO_SAVE[way]("# Zertifikat für Tests\n" + AUTHORITY.read_text()))
@@ -217,28 +173,6 @@ def test_an_ssl_context_replaces_the_files_and_their_variables(secure_node, key,
     context.load_verify_locations(AUTHORITY)
     context.load_cert_chain(*IDENTITY.values())
     assert vikdb.Client(secure_node, ssl_context=context, timeout=PATIENCE).increment(key) == 1
-
-
-def test_new_connections_follow_replaced_tls_files_unless_those_are_broken(secure_node, key, tmp_path, caplog):
-    def install(**sources):
-        for name, source in sources.items():
-            os.replace(shutil.copy(source, tmp_path / "new"), tmp_path / name)
-        return {name: tmp_path / name for name in sources}
-
-    outdated = {"cert_file": CERTIFICATES / "expired.pem", "key_file": CERTIFICATES / "node.key"}
-    files = install(ca_file=CERTIFICATES / "other-authority.pem", **outdated)
-    db = vikdb.Client(secure_node, timeout=PATIENCE, **files)
-    with pytest.raises(vikdb.Unavailable, match="certificate verify failed"):
-        db.get(key)
-    install(ca_file=AUTHORITY)
-    with pytest.raises(vikdb.Unavailable, match="cert_file"):
-        db.get(key)
-    install(**IDENTITY)
-    assert db.increment(key) == 1
-    install(cert_file=outdated["cert_file"])
-    db.close()
-    assert db.increment(key) == 2
-    assert "previous contents stay in use" in caplog.text
 
 
 def test_large_values_and_blocks_work_over_tls_although_gevent_patches_late(secure_node, key, program):

@@ -10,7 +10,6 @@ from support import HANG_UP, PATIENCE, eventually, relay, success, tickets
 
 import vikdb
 from vikdb import _keeper, _lock_queue, _turnstile
-from vikdb._connection import Connection
 from vikdb._turnstile import Lane, Turnstile
 
 
@@ -26,16 +25,6 @@ def test_blocks_share_three_threads_that_end_with_the_last(db, key):
         for lock in locks:
             lock.release()
     assert background_threads() <= before
-
-
-def test_one_block_after_another_reuses_its_connections(db, key, monkeypatch):
-    opened = []
-    initialize = Connection.__init__
-    monkeypatch.setattr(Connection, "__init__", lambda *arguments: opened.append(initialize(*arguments)))
-    for _ in range(30):
-        with db.lease():
-            pass
-    assert 0 < len(opened) < 10
 
 
 async def test_waiters_of_one_client_take_turns_in_order_and_let_another_process_in(async_db, db, key, monkeypatch):

@@ -1,0 +1,75 @@
+"""What stands between clients and nodes in production."""
+
+import contextlib
+import random
+import re
+import select
+import socket
+import socketserver
+import subprocess
+import threading
+from collections import deque
+
+from support import PATIENCE, REPOSITORY, endpoints_from
+
+import vikdb
+from vikdb._cluster import _reserve_port
+from vikdb._route import _first_turn
+
+
+@contextlib.contextmanager
+def nginx(cluster, directory, first=None):
+    """Configured as in the manual. Yields its address. A client's first attempts go to the node `first`."""
+    page = (REPOSITORY / "docs/operations.md").read_text(encoding="utf-8")
+    (rules,) = re.findall(r"```nginx\n(.*?)```", page, re.DOTALL)
+    urls = deque(endpoints_from(cluster, first or cluster.nodes[0]))
+    urls.rotate(_first_turn() % len(urls))
+    for number, url in enumerate(urls, start=1):
+        rules = rules.replace(f"10.0.0.{number}:8080", url.removeprefix("http://"))
+    folders = " ".join(f"{name}_temp_path {name};" for name in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))
+    with _reserve_port() as reservation:
+        address = f"127.0.0.1:{reservation.getsockname()[1]}"
+        rules = rules.replace("listen 80;", f"listen {address};")
+        main = "daemon off; master_process off; pid nginx.pid; events {}"
+        (directory / "nginx.conf").write_text(f"{main} http {{ access_log off; {folders} {rules} }}")
+        with subprocess.Popen(["nginx", "-p", directory, "-e", "error.log", "-c", "nginx.conf"]) as process:
+            try:
+                vikdb.Client(address, timeout=PATIENCE).get("a")
+                yield address
+            finally:
+                process.kill()
+
+
+class ConnectionBalancer(socketserver.ThreadingTCPServer):
+    """Gives each connection to a random node that is ready, as a Kubernetes Service does; or to the node `only`."""
+
+    daemon_threads = True
+    request_queue_size = 128
+
+    def __init__(self, cluster, only=None):
+        super().__init__(("127.0.0.1", 0), None)
+        self.address = f"127.0.0.1:{self.server_address[1]}"
+        self.endpoints = [self.address]
+        self.only = only
+        self.connections = 0
+        self._nodes = cluster.nodes
+        self._generator = random.Random(1)
+        threading.Thread(target=self.serve_forever, args=[0.01]).start()
+
+    def __exit__(self, *exception):
+        self.shutdown()
+        self.server_close()
+
+    def finish_request(self, client, address):
+        self.connections += 1
+        node = self.only or self._generator.choice([node for node in self._nodes if node.is_running])
+        port = int(node.url.rpartition(":")[2])
+        with contextlib.suppress(OSError), socket.create_connection(("127.0.0.1", port)) as upstream:
+            peers = {client: upstream, upstream: client}
+            for each in peers:
+                each.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            while True:
+                for source in select.select(peers, [], [])[0]:
+                    if not (data := source.recv(65536)):
+                        return
+                    peers[source].sendall(data)

@@ -1,0 +1,65 @@
+"""Runs the program that stands for a client in the shared scenarios."""
+
+import os
+import select
+import shutil
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+
+from support import PATIENCE, eventually
+
+LANGUAGES = ["python", "swift"]
+
+
+def driver_command(language):
+    if language == "python":
+        return [sys.executable, Path(__file__).with_name("scenario_driver.py")]
+    program = shutil.which("VikScenarioDriver")
+    assert program, "run scripts/swift-build.sh --product VikScenarioDriver first"
+    return [program]
+
+
+class ClientProcess:
+    """Call it with a command of scenario_driver.py. A setting such as `token_file` becomes its VIKDB_* variable."""
+
+    def __init__(self, command, endpoints, timeout=PATIENCE, descriptors=1024, **settings):
+        environment = os.environ | {f"VIKDB_{name.upper()}": str(value) for name, value in settings.items()}
+        self._log = tempfile.NamedTemporaryFile()
+        self.process = subprocess.Popen(
+            ["prlimit", f"--nofile={descriptors}", *command, str(timeout), *endpoints],
+            env=environment,
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            stderr=self._log,
+            bufsize=0,
+        )
+
+    def __call__(self, *words):
+        self.process.stdin.write(" ".join(map(str, words)).encode() + b"\n")
+        assert select.select([self.process.stdout], [], [], 3 * PATIENCE)[0], "the client did not respond"
+        line = self.process.stdout.readline()
+        assert line, "the client has exited"
+        return line.decode().strip()
+
+    def wait_until_holding(self, count):
+        eventually(lambda: self("held") == str(count))
+
+    @property
+    def log(self):
+        return Path(self._log.name).read_text(errors="replace")
+
+    @property
+    def warnings(self):
+        return [line for line in self.log.splitlines() if "warning" in line.lower()]
+
+    @property
+    def descriptors(self):
+        return len(os.listdir(f"/proc/{self.process.pid}/fd"))
+
+    def close(self):
+        with self._log, self.process:
+            self.process.kill()
+            # pytest shows it if the test has failed.
+            print(self.log[-4000:], end="", file=sys.stderr)

@@ -54,7 +54,7 @@ public struct VikClient: Sendable {
     let localLocks = LocalLocks()
     let renewals = ClaimConfirmer<Lease>()
     let keyChecks = ClaimConfirmer<HeldKey>()
-    private var lane: Lane = .calls
+    private var lane: RequestLane = .calls
     /// Nil: the client chooses one for each write.
     private(set) var idempotencyKey: String?
     package var attemptTimeouts: AttemptTimeouts
@@ -95,7 +95,7 @@ public struct VikClient: Sendable {
         return client
     }
 
-    func using(_ lane: Lane) -> VikClient {
+    func using(_ lane: RequestLane) -> VikClient {
         var client = self
         client.lane = lane
         return client

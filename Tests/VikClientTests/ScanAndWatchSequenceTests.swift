@@ -21,7 +21,7 @@ import VikTestSupport
         try await expectEndAfterError(db.scan().pages)
         try await expectEndAfterError(db.watch(key: "a"))
         try await expectEndAfterError(db.watch(key: "a").events())
-        #expect(node.targets.count == 4)
+        #expect(node.targets.count == 4 + 2 * RetrySchedule.maxRedials)
     }
 
     /// As after `vikdb recover`, which leaves one node.

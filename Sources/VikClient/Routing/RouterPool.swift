@@ -12,7 +12,7 @@ package struct AttemptTimeouts: Sendable {
 }
 
 /// A kind of request with a limit of its own, so that it never waits behind another kind.
-enum Lane {
+enum RequestLane {
     case calls
     /// Long polls for missing keys. The caller has a place in ``RouterPool/missingKeyPolls``.
     case polls
@@ -38,7 +38,7 @@ final class RouterPool: Sendable {
             self.route = route
         }
 
-        mutating func withIdleRouters<Value>(of lane: Lane, _ body: (inout [RequestRouter]) -> Value) -> Value {
+        mutating func withIdleRouters<Value>(of lane: RequestLane, _ body: (inout [RequestRouter]) -> Value) -> Value {
             lane.isBackground ? body(&background) : body(&foreground)
         }
     }
@@ -57,7 +57,7 @@ final class RouterPool: Sendable {
     let holderPolls: Turnstile
     let waiterPolls: Turnstile
     let missingKeyPolls: Turnstile
-    private let turnstiles: [Lane: Turnstile]
+    private let turnstiles: [RequestLane: Turnstile]
     private let usesIdempotencyKeys: Bool
     private let state: Mutex<State>
 
@@ -95,7 +95,7 @@ final class RouterPool: Sendable {
     func moveOn() { state.withLock { $0.route.moveOn(endpointCount: endpoints.count) } }
 
     func send(
-        _ request: APIRequest, in lane: Lane, until deadline: Instant, _ attemptTimeouts: AttemptTimeouts
+        _ request: APIRequest, in lane: RequestLane, until deadline: Instant, _ attemptTimeouts: AttemptTimeouts
     ) async throws(VikError) -> APIResponse {
         guard lane.isBackground else { return try await sendInTurn(request, lane, deadline, attemptTimeouts) }
         return try await withTaskExecutorPreference(executor) { () async throws(VikError) in
@@ -104,7 +104,7 @@ final class RouterPool: Sendable {
     }
 
     /// It has the client's current route and, if there is an idle one, a connection.
-    func takeRouter(for lane: Lane) -> RequestRouter {
+    func takeRouter(for lane: RequestLane) -> RequestRouter {
         state.withLock { state in
             guard var router = state.withIdleRouters(of: lane, { $0.popLast() }) else {
                 return makeRouter(lane.isBackground ? backgroundDialer : dialer, route: state.route)
@@ -114,7 +114,7 @@ final class RouterPool: Sendable {
         }
     }
 
-    func giveBack(_ router: RequestRouter, from lane: Lane) {
+    func giveBack(_ router: RequestRouter, from lane: RequestLane) {
         state.withLock { state in
             state.withIdleRouters(of: lane) { $0.insert(router, at: router.hasConnection ? $0.endIndex : 0) }
         }
@@ -128,7 +128,7 @@ final class RouterPool: Sendable {
     }
 
     private func sendInTurn(
-        _ request: APIRequest, _ lane: Lane, _ deadline: Instant, _ attemptTimeouts: AttemptTimeouts
+        _ request: APIRequest, _ lane: RequestLane, _ deadline: Instant, _ attemptTimeouts: AttemptTimeouts
     ) async throws(VikError) -> APIResponse {
         let turnstile = turnstiles[lane]
         if let turnstile, try await !turnstile.enter(until: deadline) {

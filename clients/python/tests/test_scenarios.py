@@ -183,10 +183,9 @@ def unequal_cluster():
         with Cluster(flags=flags.split()) as cluster:
             leader = cluster.leader()
             db = vikdb.Client(leader.url, timeout=PATIENCE)
+            db.transaction(then=[txn.put(f"undo{number}", "good") for number in range(9)])
             versions = [db.put("old", value) for value in ("first", "second")]
-            for number in range(9):
-                db.put(f"undo{number}", "good")
-                db.put(f"undo{number}", "bad")
+            db.transaction(then=[txn.put(f"undo{number}", "bad") for number in range(9)])
             for node in cluster.nodes:
                 if node is not leader:
                     eventually(lambda node=node: refill(cluster, node, db, versions[0]))
@@ -235,12 +234,13 @@ def test_earlier_states_are_found_at_the_only_node_that_has_them_behind_a_proxy(
 @pytest.mark.real_time
 def test_the_longest_history_is_found_behind_a_balancer_by_clients_and_by_undo(unequal_cluster, tmp_path, monkeypatch):
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path))
-    with ConnectionBalancer(unequal_cluster[0]) as balancer:
+    cluster, versions = unequal_cluster
+    with ConnectionBalancer(cluster) as balancer:
         for language in LANGUAGES * 3:
             with contextlib.closing(ClientProcess(driver_command(language), balancer.endpoints)) as client:
                 assert client("history", "old") == "2", language
         for number in range(9):
-            result = cli(balancer, "undo", f"undo{number}", "-yes")
+            result = cli(balancer, "undo", f"undo{number}", "-since", versions[0], "-yes")
             assert cli(balancer, "get", f"undo{number}").stdout.strip() == "good", result.stderr
 
 

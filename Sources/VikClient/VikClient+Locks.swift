@@ -35,7 +35,7 @@ extension VikClient {
 
     /// Runs `body` while holding a cluster-wide lock, the same one that `vikdb lock` takes.
     ///
-    /// If the lock's lease cannot be renewed, or its key is changed or cannot be read, `body` is cancelled, and the
+    /// If the lock's lease cannot be renewed, or its key is changed or may not be read, `body` is cancelled, and the
     /// call throws ``VikError/Code/lockLost`` once `body` has returned. The lock is not reentrant. Waiters get it in
     /// order of arrival; the tasks of one client join that queue one at a time. Once a node has responded to this
     /// client, waiting outlasts outages of any length.

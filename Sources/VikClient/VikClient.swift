@@ -160,7 +160,15 @@ public struct VikClient: Sendable {
             throw VikError(.badRequest, "the idempotency key must not contain control characters")
         }
         do {
-            return try await pool.get().send(request, in: lane, until: .now + timeout, attemptTimeouts)
+            let pool = try pool.get()
+            let deadline = Instant.now + timeout
+            let response = try await pool.send(request, in: lane, until: deadline, attemptTimeouts)
+            guard response.status == 410, request.readsHistory, await pool.mayBeBalanced(until: deadline) else {
+                return response
+            }
+            var search = request
+            search.searchesBalancer = true
+            return try await pool.send(search, in: lane, until: deadline, attemptTimeouts)
         } catch {
             throw Self.publicError(error)
         }

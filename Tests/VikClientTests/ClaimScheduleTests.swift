@@ -73,6 +73,16 @@ import VikWire
         #expect(result.lost.isEmpty)
     }
 
+    @Test(arguments: [nil, "denied"]) func unreadKeyCostsItsLockOnlyIfReadsAreDenied(denial: String?) {
+        let start = ContinuousClock.now
+        var schedule = ClaimSchedule<Int>(.keyChecks)
+        schedule.add(1, ttl: Self.ttl, confirmedAt: start)
+        let batch = schedule.advance(to: start + .seconds(4)).batches[0]
+        schedule.finish(batch, at: start + .seconds(5), splits: false, denial: denial)
+        let losses = schedule.advance(to: start + Self.ttl).losses
+        #expect(losses.isEmpty == (denial == nil))
+    }
+
     @Test func responseAfterTheDeadlineDoesNotReviveAClaim() {
         let start = ContinuousClock.now
         var schedule = ClaimSchedule<Int>(.renewals)

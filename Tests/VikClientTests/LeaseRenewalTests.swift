@@ -29,6 +29,19 @@ import VikTestSupport
         try await Self.hold { $0 == 1 ? .delayed(.milliseconds(800), Self.renewed) : .silence }
     }
 
+    @Test(.tags(.realTime)) func waitBehindOtherReleasesDoesNotUseUpTheTimeOfARelease() async throws {
+        let node = try PlayedNode(level: 4) { path, _ in
+            path == "/lease" ? .text(.ok, Self.renewed) : .delayed(.milliseconds(300), Self.renewed)
+        }
+        let db = VikClient.patient([node.url])
+        await withDiscardingTaskGroup { group in
+            for _ in 0..<240 {
+                group.addTask { try? await db.withLease(ttl: .seconds(600)) { _ in throw CancellationError() } }
+            }
+        }
+        #expect(node.targets.count { $0 == "/lease/5" } >= 240)
+    }
+
     @Test(.tags(.realTime)) func silentRenewalIsSentAgain() async throws {
         try await Self.hold { $0 == 1 ? .silence : .text(.ok, Self.renewed) }
     }

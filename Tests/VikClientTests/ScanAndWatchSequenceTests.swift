@@ -15,13 +15,15 @@ import VikTestSupport
     }
 
     @Test func iteratorsReturnNilAfterThrowing() async throws {
-        let node = try PlayedNode { _, _ in Self.gone }
+        let node = try PlayedNode { path, _ in
+            path == "/cluster/status" ? .text(.ok, #"{"replication":false}"#) : Self.gone
+        }
         let db = VikClient.patient([node.url])
         try await expectEndAfterError(db.scan())
         try await expectEndAfterError(db.scan().pages)
         try await expectEndAfterError(db.watch(key: "a"))
         try await expectEndAfterError(db.watch(key: "a").events())
-        #expect(node.targets.count == 4 + 2 * RetrySchedule.maxRedials)
+        #expect(node.targets.count { $0.hasPrefix("/kv/") } == 4)
     }
 
     /// As after `vikdb recover`, which leaves one node.

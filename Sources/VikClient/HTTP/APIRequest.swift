@@ -31,6 +31,8 @@ package struct APIRequest: Sendable {
     package var isWrite: Bool
     /// Whether other nodes are asked after a 410, since each has its own history and pinned states.
     package var readsHistory = false
+    /// Whether those nodes may be behind the same endpoint.
+    var searchesBalancer: Bool = false
     /// How long the node is asked to hold back its response.
     var pollTime = Duration.zero
 

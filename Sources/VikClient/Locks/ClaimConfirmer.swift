@@ -46,8 +46,9 @@ private final class ClaimWorker<Subject: ClaimSubject>: Sendable {
     private struct State {
         var schedule = Schedule(Subject.policy)
         var wakeAt: Instant?
-        /// Its own, because it moves on from a node that is merely slow.
-        var route: RequestRouter.Route
+        /// Its own, because it moves on from a node that is merely slow. Until the first request, the client's.
+        var route: RequestRouter.Route?
+        var hasFailed: Bool = false
     }
 
     private struct Request {
@@ -59,12 +60,11 @@ private final class ClaimWorker<Subject: ClaimSubject>: Sendable {
     private static var maxSleep: Duration { .seconds(1) }
 
     private let pool: RouterPool
-    private let state: Mutex<State>
+    private let state = Mutex(State())
     private let wakeup: Wakeup
 
     init(_ pool: RouterPool) {
         self.pool = pool
-        state = Mutex(State(route: pool.dedicatedRouter().route))
         wakeup = Wakeup(on: pool.dialer.group.next())
     }
 
@@ -90,7 +90,7 @@ private final class ClaimWorker<Subject: ClaimSubject>: Sendable {
             for batch in step.stalled { moveOn(from: requests[batch.number]?.route) }
             await cancel(&requests, except: step.batches)
             for batch in step.batches where requests[batch.number] == nil {
-                let route = state.withLock { $0.route }
+                let route = currentRoute()
                 let task = Task(executorPreference: pool.executor) { await self.send(batch, on: route) }
                 requests[batch.number] = Request(task: task, route: route)
             }
@@ -108,16 +108,26 @@ private final class ClaimWorker<Subject: ClaimSubject>: Sendable {
         }
     }
 
+    private func currentRoute() -> RequestRouter.Route {
+        state.withLock { state in
+            let route = state.route ?? pool.dedicatedRouter().route
+            state.route = route
+            return route
+        }
+    }
+
     /// Requests that fail together move the route only once.
     private func moveOn(from route: RequestRouter.Route?) {
-        state.withLock { if $0.route == route { $0.route.moveOn(endpointCount: pool.endpoints.count) } }
+        state.withLock { state in
+            if state.route == route { state.route?.moveOn(endpointCount: pool.endpoints.count) }
+            state.hasFailed = true
+        }
     }
 
     private func send(_ batch: Schedule.Batch, on route: RequestRouter.Route) async {
         defer { wakeup.signal() }
-        var router = pool.takeRouter(for: .confirmations)
+        var router = pool.takeRouter(on: route, isRetry: state.withLock { $0.hasFailed })
         defer { pool.giveBack(router, from: .confirmations) }
-        router.route = route
         router.maxAttempt = batch.silence
         let subjects = batch.claims.map(\.subject)
         do throws(VikError) {
@@ -148,6 +158,7 @@ private final class ClaimWorker<Subject: ClaimSubject>: Sendable {
             }
             state.schedule.finish(batch, at: now, splits: true, denial: nil)
             state.route = route
+            state.hasFailed = false
         }
         for case (let claim, .lost(let reason)) in zip(batch.claims, verdicts) { claim.lose(because: reason) }
     }

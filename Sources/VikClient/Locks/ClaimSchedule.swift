@@ -61,6 +61,10 @@ package struct ClaimSchedule<ID: Hashable & Sendable>: Sendable {
     package mutating func advance(to now: ContinuousClock.Instant) -> Step {
         var step = Step()
         for (id, claim) in claims where claim.deadline <= now {
+            if policy.toleratesSilence, claim.denial == nil {
+                add(id, ttl: claim.ttl, confirmedAt: now)
+                continue
+            }
             step.losses[id] = policy.failure + (claim.denial.map { ": " + $0 } ?? " in time")
             remove(id)
         }
@@ -173,8 +177,9 @@ package struct ClaimPolicy: Sendable {
     package static let renewals = ClaimPolicy(
         interval: 1 / 3, silence: 1 / 10, maxBatchSize: 1_000, failure: "its lease could not be renewed")
     /// A read that is repeated once ends within a fifth of the TTL. The size is the default of `-max-txn-operations`.
-    static let keyChecks = ClaimPolicy(
-        interval: 1 / 10, silence: 1 / 20, maxBatchSize: 128, failure: "its key could not be read")
+    package static let keyChecks = ClaimPolicy(
+        interval: 1 / 10, silence: 1 / 20, maxBatchSize: 128, failure: "its key could not be read",
+        toleratesSilence: true)
 
     /// The part of the TTL between confirmations.
     let interval: Double
@@ -183,4 +188,6 @@ package struct ClaimPolicy: Sendable {
     let maxBatchSize: Int
     /// Why a claim is lost if it is not confirmed.
     let failure: String
+    /// Whether only a denial ends a claim. Reads wait for a busy engine, which must not cost a lock that is renewed.
+    var toleratesSilence: Bool = false
 }

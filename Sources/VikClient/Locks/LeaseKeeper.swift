@@ -51,20 +51,25 @@ final class LeaseKeeper: Sendable {
         let result = await supervise(body, orThrow: code) { await self.renewUntilLost() }
         // After a failure the cluster may be down, and the caller has waited long enough.
         let isPatient = (try? result.get()) != nil && !Task.isCancelled
-        let end = max(.now + Self.minRevocationTime, isPatient ? min(.now + timeout, expiry) : .now)
+        let time = max(Self.minRevocationTime, isPatient ? min(timeout, expiry - .now) : .zero)
+        guard !isAbandoned.load(ordering: .relaxed) else { return try result.get() }
+        // A lease that could not be renewed has been reported already, and is about to expire.
+        let deservesWarning = isFresh
         // In a task of its own, which the caller's cancellation does not reach.
-        if !isAbandoned.load(ordering: .relaxed) {
-            await Task(executorPreference: pool.executor) { await self.revoke(until: end) }.value
+        let isRevoked = await Task(executorPreference: pool.executor) { await self.revoke(within: time) }.value
+        if !isRevoked, deservesWarning {
+            pool.dialer.logger?.warning("could not revoke lease \(lease.id), so its keys stay until it expires")
         }
         return try result.get()
     }
 
-    private func revoke(until deadline: Instant) async {
+    /// - Parameter time: counts only from its turn, because many bodies may end at once.
+    private func revoke(within time: Duration) async -> Bool {
+        guard (try? await pool.releases.enter(until: .now + max(timeout, time))) == true else { return false }
+        defer { pool.releases.leave() }
         let timeouts = AttemptTimeouts(isStrict: true, maxAttempt: Self.minRevocationTime / 4)
-        let status = try? await pool.send(.revoke(lease), in: .releases, until: deadline, timeouts).status
-        guard status != 200, status != 404 else { return }
-        pool.backgroundDialer.logger?.debug(
-            "could not revoke a lease, which will expire", metadata: ["lease": "\(lease.id)"])
+        let status = try? await pool.send(.revoke(lease), in: .releases, until: .now + time, timeouts).status
+        return status == 200 || status == 404
     }
 
     /// - Returns: why the lease is lost; nil if it was still valid when the task was cancelled.

@@ -7,6 +7,7 @@ final class ClusterFacts: Sendable {
     private static let historySearchInterval: Duration = .seconds(10)
 
     private let isReached = Atomic(false)
+    private let balancing = Mutex<Bool?>(nil)
     private let historySearch = Mutex<(start: UInt64, expiry: Instant)>((0, .now))
 
     /// Whether a node has ever responded. Until then, the endpoints may simply be wrong.
@@ -19,9 +20,31 @@ final class ClusterFacts: Sendable {
         if !hasBeenReached, response.body.readableBytesView.starts(with: #"{"success":"#.utf8) { markReached() }
     }
 
+    /// Nil until it matters.
+    var mayBeBalanced: Bool? {
+        get { balancing.withLock { $0 } }
+        set { balancing.withLock { $0 = newValue } }
+    }
+
     /// The version before which a recent search found no history at any node; otherwise 0.
     var historyStart: UInt64 {
         get { historySearch.withLock { .now < $0.expiry ? $0.start : 0 } }
         set { historySearch.withLock { $0 = (newValue, .now + Self.historySearchInterval) } }
+    }
+}
+
+/// The part of `/cluster/status` that tells a node's own address from that of a load balancer.
+struct MemberAddresses: Decodable {
+    private struct Member: Decodable {
+        let apiUrl: String?
+    }
+
+    private let replication: Bool
+    private let members: [Member]?
+
+    func showOneNode(at endpoint: APITarget) -> Bool {
+        guard replication, let members, members.count != 1 else { return true }
+        let atItsPort = members.compactMap { try? APITarget(url: $0.apiUrl ?? "") }.filter { $0.port == endpoint.port }
+        return atItsPort.count { $0.host == endpoint.host || ($0.isLoopback && endpoint.isLoopback) } == 1
     }
 }

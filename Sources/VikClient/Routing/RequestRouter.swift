@@ -115,6 +115,12 @@ struct RequestRouter: Sendable {
     mutating func moveOn() { route.moveOn(endpointCount: endpoints.count) }
 
     var hasConnection: Bool { connection != nil }
+
+    /// Whether a request on this route would use its connection.
+    func isConnected(for route: Route) -> Bool {
+        let label = ProxyRoute.label(turn: route.turn, endpointCount: endpoints.count)
+        return connection?.target == route.shortcut ?? endpoints[route.position] && connection?.route == label
+    }
     var proxyRoute: String? { ProxyRoute.label(turn: route.turn, endpointCount: endpoints.count) }
 
     /// How long the first node may be silent, so that there is time left for others.
@@ -191,7 +197,7 @@ struct RequestRouter: Sendable {
             if attemptTime >= Self.suspiciousSilence { dialer.resolver.prefetch(endpoints.map(\.host)) }
             if Task.isCancelled, attemptTime < Self.suspiciousSilence { break }
             let isMisdirectedRead = if case .misdirected = outcome { !request.isWrite } else { false }
-            let needsAnotherNode = isMisdirectedRead || (gone != nil && endpoints.count == 1)
+            let needsAnotherNode = isMisdirectedRead || (gone != nil && request.searchesBalancer)
             let redials = needsAnotherNode && schedule.redial(at: .now)
             call.followsRedirects = !(redials && isMisdirectedRead)
             if redials {

@@ -11,7 +11,7 @@ package struct RetrySchedule: Sendable {
 
     /// A load balancer that picks at random then misses one of three nodes twice in a million searches, and one of five
     /// once in a thousand.
-    package static let maxRedials: Int = 32
+    private static let maxRedials: Int = 32
 
     /// The endpoint of the current attempt.
     package private(set) var position: Int

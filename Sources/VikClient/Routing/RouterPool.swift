@@ -18,6 +18,7 @@ enum RequestLane {
     case polls
     /// The requests that take a lock or a lease.
     case steps
+    /// The caller has a place in ``RouterPool/releases``.
     case releases
     /// Renewals and reads of held keys, which their ``ClaimSchedule`` limits.
     case confirmations
@@ -44,6 +45,8 @@ final class RouterPool: Sendable {
     }
 
     private static let maxBackgroundRequests: Int = 16
+    /// Steps, renewals and reads of held keys may each go to another node.
+    private static let backgroundRoutes: Int = 3
     private static let maxPolledKeys: Int = 256
 
     let endpoints: [APITarget]
@@ -57,6 +60,7 @@ final class RouterPool: Sendable {
     let holderPolls: Turnstile
     let waiterPolls: Turnstile
     let missingKeyPolls: Turnstile
+    let releases: Turnstile
     private let turnstiles: [RequestLane: Turnstile]
     private let usesIdempotencyKeys: Bool
     private let state: Mutex<State>
@@ -80,10 +84,10 @@ final class RouterPool: Sendable {
         holderPolls = turnstile(atMost: Self.maxPolledKeys, descriptorsPerPlace: 8)
         waiterPolls = turnstile(atMost: Self.maxPolledKeys, descriptorsPerPlace: 8)
         missingKeyPolls = Turnstile(places: configuration.maxConnections, dialer)
+        releases = turnstile(atMost: Self.maxBackgroundRequests, descriptorsPerPlace: 16)
         turnstiles = [
             .calls: Turnstile(places: configuration.maxConnections, dialer),
             .steps: turnstile(atMost: Self.maxBackgroundRequests, descriptorsPerPlace: 16),
-            .releases: turnstile(atMost: Self.maxBackgroundRequests, descriptorsPerPlace: 16),
         ]
         usesIdempotencyKeys = configuration.usesIdempotencyKeys
         state = Mutex(State(route: RequestRouter(endpoints, dialer).route))
@@ -104,7 +108,7 @@ final class RouterPool: Sendable {
     }
 
     /// It has the client's current route and, if there is an idle one, a connection.
-    func takeRouter(for lane: RequestLane) -> RequestRouter {
+    private func takeRouter(for lane: RequestLane) -> RequestRouter {
         state.withLock { state in
             guard var router = state.withIdleRouters(of: lane, { $0.popLast() }) else {
                 return makeRouter(lane.isBackground ? backgroundDialer : dialer, route: state.route)
@@ -112,6 +116,35 @@ final class RouterPool: Sendable {
             router.route = state.route
             return router
         }
+    }
+
+    /// For confirmations, which have routes of their own, and should not replace each other's connections.
+    ///
+    /// - Parameter isRetry: replaces one anyway, since the failure may have been for lack of a descriptor.
+    func takeRouter(on route: RequestRouter.Route, isRetry: Bool) -> RequestRouter {
+        let idle: RequestRouter? = state.withLock { state in
+            state.withIdleRouters(of: .confirmations) { idle in
+                if let index = idle.lastIndex(where: { $0.isConnected(for: route) }) { return idle.remove(at: index) }
+                if isRetry { return idle.popLast() }
+                return idle.count >= Self.backgroundRoutes ? idle.removeFirst() : nil
+            }
+        }
+        var router = idle ?? makeRouter(backgroundDialer, route: route)
+        router.route = route
+        return router
+    }
+
+    /// Whether the only endpoint may be a load balancer with several nodes.
+    func mayBeBalanced(until deadline: Instant) async -> Bool {
+        guard endpoints.count == 1 else { return false }
+        if let known = facts.mayBeBalanced { return known }
+        var request = APIRequest(.get, "/cluster/status")
+        request.isPatient = false
+        let response = try? await send(request, in: .calls, until: deadline, AttemptTimeouts(isStrict: true))
+        guard let addresses = try? response?.decoded(MemberAddresses.self, answering: request) else { return true }
+        let mayBeBalanced = !addresses.showOneNode(at: endpoints[0])
+        facts.mayBeBalanced = mayBeBalanced
+        return mayBeBalanced
     }
 
     func giveBack(_ router: RequestRouter, from lane: RequestLane) {

@@ -19,7 +19,7 @@ struct WatchReader: Sendable {
     private let endpoints: [APITarget]
     private let dialer: Dialer
     private let notice: WaitingNotice
-    private let facts: ClusterFacts
+    private let pool: RouterPool
     private let query: String
     private let wantsState: Bool
     private let timeout: Duration
@@ -49,7 +49,7 @@ struct WatchReader: Sendable {
         current = router.route.position
         turn = router.route.turn
         notice = pool.notice
-        facts = pool.facts
+        self.pool = pool
         self.query = query
         self.position = position
         self.wantsState = wantsState
@@ -62,7 +62,7 @@ struct WatchReader: Sendable {
     /// - Throws: if the watch cannot continue, or the task is cancelled.
     mutating func next() async throws(VikError) -> WatchLine {
         let line = try await receive()
-        facts.markReached()
+        pool.facts.markReached()
         cluster = line.content.cluster ?? cluster
         switch line.content.type {
         case "reset": position = nil
@@ -157,7 +157,7 @@ struct WatchReader: Sendable {
             }
             dialer.logger?.debug("watch failed to start", metadata: ["reason": "\(reason)"])
             let isGoneEverywhere = endpointsWithoutEntries.count == endpoints.count
-            if isGoneEverywhere, endpoints.count == 1, schedule.redial(at: .now) {
+            if isGoneEverywhere, await pool.mayBeBalanced(until: .now + maxAttempt), schedule.redial(at: .now) {
                 turn += 1
                 continue
             }

@@ -120,8 +120,8 @@ def test_an_earlier_state_is_gone_only_once_every_node_was_asked():
         call.accept(rejection(410, "gone"), 0)
 
 
-def test_a_single_endpoint_is_dialled_again_without_a_pause_before_an_earlier_state_is_gone():
-    call = start(Request("GET", "/kv/YQ?at=1", reads_past=True), Route([A]))
+def test_a_balancer_is_dialled_again_without_a_pause_before_an_earlier_state_is_gone():
+    call = start(Request("GET", "/kv/YQ?at=1", reads_past=True, searches_balancer=True), Route([A]))
     assert not call.begin(0).needs_new_connection
     for _ in range(MAX_REDIALS):
         call.accept(rejection(410, "gone"), 0)

@@ -244,6 +244,14 @@ def test_the_longest_history_is_found_behind_a_balancer_by_clients_and_by_undo(u
             assert cli(balancer, "get", f"undo{number}").stdout.strip() == "good", result.stderr
 
 
+def test_a_lone_node_is_not_dialled_again_for_a_state_that_it_has_discarded(start):
+    with Cluster(1, ["-history", "0"]) as cluster, ConnectionBalancer(cluster) as balancer:
+        db = vikdb.Client(cluster.endpoints, timeout=PATIENCE)
+        versions = [db.put("a", value) for value in "12"]
+        assert start(balancer.endpoints)("get_at", "a", versions[0]) == "error gone"
+        assert balancer.connections < 8
+
+
 # Credentials
 
 

@@ -132,6 +132,8 @@ class Connection:
         body = bytearray()
         while (piece := await self.read_piece(limit)) is not None:
             body += piece
+            if len(body) > PIECE_BYTES and now() >= limit.deadline:
+                raise TimeoutError("no response in time")
             if len(body) > MAX_BODY_BYTES:
                 raise ConnectionError(f"the response is larger than {MAX_BODY_BYTES >> 20} MiB")
         return bytes(body)
@@ -183,11 +185,13 @@ class Connection:
                 raise
 
     async def _next_event(self, limit: Limit) -> object:
+        is_late = False
         try:
             while (event := self._http.next_event()) is h11.NEED_DATA:
                 self._check_process()
-                if now() >= limit.deadline:
+                if is_late:
                     raise TimeoutError("no response in time")
+                is_late = now() >= limit.deadline
                 deadline = limit.next_deadline()
                 # Waiting first lets other tasks run, even if the node always has more to send.
                 await self.runtime.wait(self._socket, deadline - now())
@@ -199,6 +203,8 @@ class Connection:
         return event
 
     async def _when_ready(self, deadline: float, action: Callable[..., T], *arguments: Any, writing: bool = False) -> T:
+        """It tries once more after the deadline, because the time may have gone to other threads, not the node."""
+        is_late = False
         while True:
             # A watch or a greenlet can be in the middle of a wait when the process forks.
             self._check_process()
@@ -208,8 +214,9 @@ class Connection:
                 needs_room = writing
             except (ssl.SSLWantReadError, ssl.SSLWantWriteError) as error:
                 needs_room = isinstance(error, ssl.SSLWantWriteError)
-            if now() >= deadline:
+            if is_late:
                 raise TimeoutError("no response in time")
+            is_late = now() >= deadline
             await self.runtime.wait(self._socket, deadline - now(), writing=needs_room)
 
 

@@ -4,6 +4,7 @@ import re
 from dataclasses import dataclass
 from urllib.parse import urlsplit
 
+from ._arguments import Json
 from ._files import trim
 
 
@@ -42,6 +43,15 @@ class Endpoint:
     @property
     def is_loopback(self) -> bool:
         return re.fullmatch(r"localhost|::1|127[0-9.]+", self.host) is not None
+
+    def leads_to_one_node(self, status: Json) -> bool:
+        """Whether this response to /cluster/status shows that no load balancer could choose another node."""
+        members = status.get("members", [])
+        if status.get("replication") is False or len(members) == 1:
+            return True
+        urls = [Endpoint.of_redirect(member.get("api_url") or "") for member in members]
+        at_this_port = [url for url in urls if url and url.port == self.port]
+        return sum(url.host == self.host or url.is_loopback and self.is_loopback for url in at_this_port) == 1
 
     def __str__(self) -> str:
         return f"{self.scheme}://{self.authority}"

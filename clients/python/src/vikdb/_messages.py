@@ -33,6 +33,7 @@ class Request:
         idempotency_key: The caller's own. Without one, the client chooses one for each write of keys.
         poll_time: How long the node is asked to hold the request.
         reads_past: Whether another node may still have what one has discarded.
+        searches_balancer: Whether that node may be behind the same endpoint.
         is_stream: Whether the body of a successful response has no end.
         turn: That of an earlier response, whose node a proxy should take again.
     """
@@ -45,6 +46,7 @@ class Request:
     idempotency_key: str | None = None
     poll_time: float = 0
     reads_past: bool = False
+    searches_balancer: bool = False
     is_stream: bool = False
     turn: int | None = None
 

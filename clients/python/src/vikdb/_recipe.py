@@ -95,19 +95,22 @@ class Host(Generic[R]):
     def __init__(self, recipe: R) -> None:
         self._recipe = recipe
         self._is_stopping = False
-        self._starting_thread: int | None = None
+        self._starter: object = None
         self._has_block = False
+
+    def _caller_identity(self) -> object:
+        return threading.get_ident()
 
     def _claim(self, notify: Callable[[], None]) -> None:
         self._recipe.claim(notify)
-        self._starting_thread = threading.get_ident()
+        self._starter = self._caller_identity()
 
     def _begin_block(self) -> bool:
         """Returns whether the block must start the work. It need not in `with db.lock(name).acquire():`."""
         recipe = self._recipe
         is_open = recipe.is_ready and not self._is_stopping and not recipe.is_inherited
-        # Another thread probably takes the object for a mutex, and expects to wait for it.
-        is_own = self._starting_thread == threading.get_ident()
+        # Another thread or task probably takes the object for a mutex, and expects to wait for it.
+        is_own = self._starter == self._caller_identity()
         if self._has_block or recipe.is_claimed and not (is_open and is_own):
             raise RuntimeError(ALREADY_ENTERED)
         self._has_block = True
@@ -225,6 +228,9 @@ class TaskHost(Host[R]):
     def __init__(self, recipe: R) -> None:
         super().__init__(recipe)
         self._changed = asyncio.Event()
+
+    def _caller_identity(self) -> object:
+        return asyncio.current_task()
 
     async def _start(self) -> None:
         self._claim(self._notify)

@@ -102,7 +102,7 @@ class Call:
         is_open = self._request.is_write and response.leaves_outcome_open
         if response.code == "gone" and self._request.reads_past:
             self._rejection = error
-            if len(self._route.endpoints) > 1 or not self._redial():
+            if not (self._request.searches_balancer and self._redial()):
                 self._move_on(is_hopeless=True)
         elif response.invites_retry and (self._can_repeat or not is_open):
             self._may_be_applied |= is_open

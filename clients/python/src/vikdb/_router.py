@@ -3,12 +3,12 @@
 import copy
 import logging
 import ssl
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from ._clock import now
 from ._connection import Connection, Limit, lacks_descriptors, rejects_certificate
 from ._endpoint import Endpoint
-from ._errors import Unavailable
+from ._errors import Error, Gone, Unavailable
 from ._log import log
 from ._messages import Request, Response
 from ._pool import Pool
@@ -25,6 +25,8 @@ class Contact:
     """Whether a node has ever responded to a client. Until then, its endpoints may simply be wrong."""
 
     is_made: bool = False
+    # Whether its only endpoint may be a load balancer; None until that matters.
+    may_be_balanced: bool | None = None
 
 
 class Stream(Response):
@@ -128,6 +130,26 @@ class Router:
     async def send(self, request: Request) -> Response:
         """Returns a successful response, or raises an Error."""
         began = now()
+        try:
+            return await self._send(request, began)
+        except Gone:
+            if not request.reads_past or not await self._may_be_balanced(began):
+                raise
+        return await self._send(replace(request, searches_balancer=True), began)
+
+    async def _may_be_balanced(self, began: float) -> bool:
+        endpoint, *others = self.route.endpoints
+        if others:
+            return False
+        if self.contact.may_be_balanced is None:
+            try:
+                status = await self._send(Request("GET", "/cluster/status"), began)
+            except Error:
+                return True
+            self.contact.may_be_balanced = not endpoint.leads_to_one_node(status.fields)
+        return self.contact.may_be_balanced
+
+    async def _send(self, request: Request, began: float) -> Response:
         turnstile = await self.take_place(self._lane) if self._lane else None
         try:
             # The route is read only now, because those ahead may have found a failed node.

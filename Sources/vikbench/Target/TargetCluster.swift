@@ -48,11 +48,8 @@ struct TargetCluster: Sendable {
     /// The keys would be missing at a node of another cluster, which would look like lost writes.
     private func requireOneCluster() throws {
         let db = VikClient(targets: targets, timeout: Self.probeTimeout, configuration: configuration)
-        let requests = targets.map { target in
-            ConnectionSettings.eventLoops.next().makeFutureWithTask { await db.report(from: target) }
-        }
-        let responses = try requests.map { try $0.wait() }
-        guard let mismatch = NodeReport.clusterMismatch(among: responses) else { return }
+        let survey = ConnectionSettings.eventLoops.next().makeFutureWithTask { await ClusterSurvey.take(db) }
+        guard let mismatch = try survey.wait().mismatch else { return }
         throw BenchmarkError("cannot use --target: \(mismatch)")
     }
 

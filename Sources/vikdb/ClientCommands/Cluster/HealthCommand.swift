@@ -64,7 +64,7 @@ struct HealthCommand: RemoteCommand {
         if requiresLinks {
             try await requireLinks(db, until: deadline)
         } else if !surveyable.isEmpty {
-            let survey = await LinkSurvey.take(db, at: surveyable, isBrief: true)
+            let survey = await ClusterSurvey.take(db, at: surveyable, isBrief: true)
             for problem in survey.problems { StandardError.warn("health", problem) }
         }
         if !areAllReady { throw CommandFailure("", status: ClusterStatus.unavailable) }
@@ -72,11 +72,11 @@ struct HealthCommand: RemoteCommand {
 
     private func requireLinks(_ db: VikClient, until deadline: ContinuousClock.Instant) async throws {
         let survey = try await Self.poll(every: Self.linkInterval, until: deadline) {
-            await LinkSurvey.take(db)
+            await ClusterSurvey.take(db)
         } obstacle: {
             $0.failure?.isDenial == true ? nil : $0.problems.first
         }
-        for sentence in survey.notes + survey.problems { StandardError.warn("health", sentence) }
+        for sentence in survey.links.notes + survey.problems { StandardError.warn("health", sentence) }
         guard !survey.problems.isEmpty else { return }
         throw CommandFailure(
             "", status: survey.failure?.isDenial == true ? ClusterStatus.rejected : ClusterStatus.unavailable)

@@ -32,7 +32,7 @@ struct MembersCommand: RemoteCommand {
 
 /// The response to `GET /cluster/members`.
 private struct MemberListResponse: Decodable {
-    let members: [ClusterAnswer.Member]
+    let members: [NodeReport.Member]
 }
 
 extension VikClient {
@@ -48,7 +48,7 @@ extension VikClient {
     }
 
     func removeMember(_ nodeName: String) async throws {
-        try await send(APIRequest(.delete, ClusterAnswer.Member.path(of: nodeName) + "?forward=true"))
+        try await send(APIRequest(.delete, NodeReport.Member.path(of: nodeName) + "?forward=true"))
     }
 }
 
@@ -104,7 +104,7 @@ struct PromoteCommand: RemoteCommand {
 
     func run(_ db: VikClient) async throws {
         try await db.send(
-            APIRequest(.post, ClusterAnswer.Member.path(of: nodeName) + "/promote?forward=true"))
+            APIRequest(.post, NodeReport.Member.path(of: nodeName) + "/promote?forward=true"))
     }
 }
 
@@ -145,7 +145,7 @@ struct TransferCommand: RemoteCommand {
 
     func run(_ db: VikClient) async throws {
         if isFromSelf {
-            let status = try await db.send(APIRequest(.get, "/cluster/status"), for: ClusterAnswer.self)
+            let status = try await db.anyReport()
             guard status.isLeader == true else { return }
         }
         let path = "/cluster/leader?forward=true"

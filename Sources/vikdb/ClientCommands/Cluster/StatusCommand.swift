@@ -1,6 +1,7 @@
 import ArgumentParser
 import NIOCore
 import VikClient
+import VikCommandLine
 import VikPlatform
 
 /// `vikdb status`: shows the cluster in a table.
@@ -27,16 +28,16 @@ struct StatusCommand: RemoteCommand {
             let response = try await db.send(APIRequest(.get, "/cluster/status"))
             return try StandardOutput.write(line: String(buffer: response))
         }
-        let status = try await db.clusterStatus()
+        let first = try await db.anyReport()
+        let isServing = !first.replication || first.leaderId != nil
+        let survey = await ClusterSurvey.take(db, isBrief: isServing)
+        let status = first.replication ? survey.view ?? first : first
         guard status.replication, let members = status.members else {
             try StandardOutput.write(line: "standalone node, not part of a cluster")
             for warning in status.warnings ?? [] { StandardError.warn("status", warning) }
-            if db.endpoints.count > 1 {
-                let survey = await LinkSurvey.take(db, isBrief: true)
-                for problem in survey.problems { StandardError.warn("status", problem) }
-            }
+            for problem in survey.problems { StandardError.warn("status", problem) }
             if let history = try? await HistoryCapacity.status(db) { try StandardOutput.write(line: history.text) }
-            return try await printArchive(db)
+            return try await printArchive(db, isCurrent: isServing)
         }
         var table = TextTable(["MEMBER", "ROLE", "LAG", "HEARD", "API", "REPLICATION"])
         for member in members.sorted() {
@@ -46,16 +47,17 @@ struct StatusCommand: RemoteCommand {
             ])
         }
         let peers = status.peerSecurity == "none" ? "unencrypted" : "encrypted"
+        // A node that waits to join has no peers yet.
+        let security = status.isJoining ? "" : ", peers \(peers)"
         try StandardOutput.write(
-            line: "term \(status.term ?? 0), committed up to \(status.commitIndex ?? 0), peers \(peers)")
+            line: "term \(status.term ?? 0), committed up to \(status.commitIndex ?? 0)\(security)")
         try StandardOutput.write(line: table.text)
         if let history = status.history { try StandardOutput.write(line: history.text) }
-        try await printArchive(db)
+        try await printArchive(db, isCurrent: isServing)
         if let trouble = status.trouble { StandardError.write(line: "vikdb status: \(LogText.escaped(trouble))") }
-        let survey = await LinkSurvey.take(db, isBrief: true)
-        for sentence in survey.warnings + survey.problems { StandardError.warn("status", sentence) }
+        for sentence in survey.links.warnings + survey.problems { StandardError.warn("status", sentence) }
         guard members.contains(where: \.leads) else {
-            let isLocal = survey.mayHaveLeader && !members.isEmpty
+            let isLocal = survey.links.mayHaveLeader && !members.isEmpty
             let sentence =
                 isLocal
                 ? "this node knows no leader, but others may: add them to -endpoints" : "the cluster has no leader"
@@ -64,10 +66,15 @@ struct StatusCommand: RemoteCommand {
     }
 
     /// Prints nothing for a node that has no archive, predates archives, or does not know.
-    private func printArchive(_ db: VikClient) async throws {
+    ///
+    /// - Parameter isCurrent: false if the node knows no leader, and so may have missed reports of the archiver.
+    private func printArchive(_ db: VikClient, isCurrent: Bool) async throws {
         guard let archive = try? await db.withTimeout(.zero).archiveStatus() else { return }
         guard archive.version > 0 else {
             return try StandardOutput.write(line: "archive has lost files; read the log of vikdb backup -follow")
+        }
+        guard isCurrent else {
+            return try StandardOutput.write(line: "archive reaches at least version \(archive.version)")
         }
         let seconds = archive.lag.components.seconds
         let lag = seconds == 0 ? "up to date" : "the oldest write that it lacks is \(seconds) s old"

@@ -64,7 +64,7 @@ struct TopCommand: RemoteCommand {
     }
 
     /// On a terminal, pauses and returns nil if no node responds, so that the display resumes when one does.
-    private func status(_ db: VikClient) async throws -> ClusterAnswer? {
+    private func status(_ db: VikClient) async throws -> NodeReport? {
         do {
             return try await db.clusterStatus()
         } catch {
@@ -78,7 +78,7 @@ struct TopCommand: RemoteCommand {
 
     /// A summary line followed by the table. On a terminal it is cropped to the window, because wrapping or scrolling
     /// would leave parts of earlier frames behind.
-    private static func screen(_ status: ClusterAnswer, _ curve: [Double], _ table: TextTable) -> String {
+    private static func screen(_ status: NodeReport, _ curve: [Double], _ table: TextTable) -> String {
         let size = Terminal.isInteractive ? Terminal.size : nil
         let line = "term \(status.term ?? 0)  committed \(status.commitIndex ?? 0)  "
         let room = min(size.map { $0.columns - line.count } ?? 60, longestCurve)
@@ -96,7 +96,7 @@ struct TopCommand: RemoteCommand {
     }
 
     /// Nil if the member is unreachable.
-    private static func sample(of member: ClusterAnswer.Member, _ db: VikClient) async throws -> MetricsSample? {
+    private static func sample(of member: NodeReport.Member, _ db: VikClient) async throws -> MetricsSample? {
         do {
             return MetricsSample(String(buffer: try await db.send(.about(member, "/metrics"))))
         } catch {
@@ -106,7 +106,7 @@ struct TopCommand: RemoteCommand {
     }
 
     private static func row(
-        of member: ClusterAnswer.Member, in status: ClusterAnswer, _ now: MetricsSample?,
+        of member: NodeReport.Member, in status: NodeReport, _ now: MetricsSample?,
         since earlier: MetricsSample?
     ) -> [String] {
         let known = [status.name(of: member), status.role(of: member), status.lag(of: member)]

@@ -1,13 +1,9 @@
 import FoundationEssentials
 import VikClient
+import VikCommandLine
 import VikPlatform
 
-/// The `history` field of a node's health and status.
-struct HistoryStatus: Decodable {
-    let oldest: UInt64
-    let oldestTime: String?
-    let maxSize: Int
-
+extension HistoryStatus {
     var text: String {
         let text = "history reaches back to version \(oldest)"
         guard let oldestTime else { return text }

@@ -1,31 +1,74 @@
+import VikClient
+import VikCommandLine
 import VikWire
 
 /// Compares the inventory with the members that the leader reports.
 extension Inventory {
-    enum Change: Equatable {
+    package enum Change: Equatable {
         case add(Node)
         case remove(String)
     }
 
-    /// Records which nodes are members. A node that was one and no longer is has been removed, and stays so unless an
-    /// operator adds it again.
-    mutating func observe(_ members: [ClusterAnswer.Member]) {
-        for position in nodes.indices {
-            if nodes[position].entry(in: members) != nil {
+    /// How a running cluster relates to the one on record.
+    enum Descent {
+        case same
+        /// Or restored.
+        case recovered
+        /// It was founded again, or has been replaced by the one on record.
+        case unrelated
+    }
+
+    /// A founded cluster counts from 1, and a recovered or restored one starts beyond this.
+    private static let firstRecoveredVersion: UInt64 = 1 << 32
+
+    func descent(of leader: NodeReport, hasTokens: Bool) -> Descent {
+        let version = leader.commitIndex ?? 0
+        let isRecovered = version > max(Self.firstRecoveredVersion, cluster?.version ?? 0)
+        if let cluster, let id = leader.cluster {
+            if id == cluster.id { return .same }
+            return isRecovered ? .recovered : .unrelated
+        }
+        if isRecovered { return .recovered }
+        // Without an id to compare, the access tokens are the only sign of the cluster that was set up.
+        return isSecured && !hasTokens ? .unrelated : .same
+    }
+
+    /// Records the cluster and its members. A node that the same cluster no longer has was removed, and stays so unless
+    /// an operator adds it again. One that a recovery has left behind is planned again.
+    mutating func observe(_ leader: NodeReport, _ descent: Descent) {
+        let members = leader.members ?? []
+        if let id = leader.cluster, id != cluster?.id { cluster = Cluster(id: id, version: leader.commitIndex ?? 0) }
+        for (position, node) in nodes.enumerated() {
+            if node.entry(in: members) != nil {
                 nodes[position].state = .member
-            } else if nodes[position].state != .planned {
-                nodes[position].state = .removed
+                nodes[position].isLost = nil
+            } else if node.state == .member || node.state == .founder {
+                nodes[position].state = descent == .recovered ? .planned : .removed
+                nodes[position].isLost = descent == .recovered ? true : nil
             }
         }
+        for member in members { adopt(member) }
         for node in current where node.entry(in: members)?.role == "voter" {
             for name in node.replaces where self[name]?.state != .member { completeReplacement(of: name) }
         }
     }
 
+    /// Adds a member that the inventory lacks, once it has announced its API.
+    private mutating func adopt(_ member: NodeReport.Member) {
+        guard self[member.nodeId] == nil, let address = try? HostPort.parse(member.address),
+            let api = try? APITarget(url: member.apiUrl ?? ""), api.isSecure
+        else { return }
+        let hosts = api.host == address.host ? [address.host] : [address.host, api.host]
+        nodes.append(
+            Node(name: member.nodeId, hosts: hosts, apiPort: api.port, replicationPort: address.port, state: .member))
+        // Not every name can be part of a bundle's path.
+        if problem != nil { nodes.removeLast() }
+    }
+
     /// A member that has the name of a planned node, but another address.
-    func namesakeOfPlannedNode(in members: [ClusterAnswer.Member]) -> ClusterAnswer.Member? {
+    func namesakeOfPlannedNode(in members: [NodeReport.Member]) -> NodeReport.Member? {
         members.first { member in
-            guard let node = self[member.nodeId], node.state == .planned else { return false }
+            guard let node = self[member.nodeId], node.state == .planned, node.isLost != true else { return false }
             return !HostPort.areSame(member.address, node.replicationAddress)
         }
     }
@@ -45,7 +88,7 @@ extension Inventory {
     ///   - waiting: the nodes that run and have never been members. Nothing is changed for a node that has not started,
     ///     and a node that has been a member was removed on purpose.
     ///   - needed: the nodes that must not be removed yet.
-    func nextChange(_ members: [ClusterAnswer.Member], waiting: Set<String>, keeping needed: Set<String>) -> Change? {
+    func nextChange(_ members: [NodeReport.Member], waiting: Set<String>, keeping needed: Set<String>) -> Change? {
         for node in wanted {
             let predecessors = node.replaces.compactMap { self[$0] }.filter { $0.state == .member }
             if node.state == .planned, waiting.contains(node.name) {
@@ -62,7 +105,7 @@ extension Inventory {
 
 extension Inventory.Node {
     /// A founder has no name among the members until the leader has heard from it.
-    func entry(in members: [ClusterAnswer.Member]) -> ClusterAnswer.Member? {
+    func entry(in members: [NodeReport.Member]) -> NodeReport.Member? {
         members.first { member in
             guard member.nodeId.isEmpty else { return member.nodeId == name }
             let wasMember = state == .founder || state == .member

@@ -1,9 +1,10 @@
+import VikClient
 import VikWire
 
 /// The machines of a cluster, as `vikdb setup` knows them. It records what the operator asked for and what has been
 /// done, so that `finish` makes each change only once.
-struct Inventory: Codable, Equatable {
-    struct Node: Codable, Equatable {
+package struct Inventory: Codable, Equatable, Sendable {
+    package struct Node: Codable, Equatable, Sendable {
         enum State: String, Codable {
             /// Named by `create`, in a cluster that `finish` has not yet seen running.
             case founder
@@ -13,7 +14,7 @@ struct Inventory: Codable, Equatable {
             case removed
         }
 
-        let name: String
+        package let name: String
         /// The names in its certificate. Other nodes and `finish` use the first.
         let hosts: [String]
         let apiPort: Int
@@ -21,9 +22,12 @@ struct Inventory: Codable, Equatable {
         var state: State
         /// The nodes to remove once this one votes.
         var replaces: [String] = []
+        /// True for a planned node that was a member until the cluster was recovered without it.
+        var isLost: Bool?
 
         var replicationAddress: String { Inventory.address(hosts[0], replicationPort) }
         var endpoint: String { "https://" + Inventory.address(hosts[0], apiPort) }
+        package var target: APITarget { try! APITarget(url: endpoint) }
 
         /// Whether both would listen on the same address.
         func collides(with other: Node) -> Bool {
@@ -33,22 +37,33 @@ struct Inventory: Codable, Equatable {
         }
     }
 
+    struct Cluster: Codable, Equatable {
+        /// As in `/cluster/status`.
+        let id: String
+        /// Its version when `finish` first saw it. A cluster that is recovered from it starts higher.
+        let version: UInt64
+    }
+
     static let currentVersion: Int = 1
 
     private(set) var version: Int = currentVersion
     /// Whether `finish` has enforced access tokens. From then on the mode is the operator's to change.
     var isSecured: Bool = false
+    /// Nil until `finish` has seen the cluster, and in an inventory of version 0.7.
+    var cluster: Cluster?
     /// Removed nodes stay, so that no name is used twice.
     var nodes: [Node] = []
 
     /// The nodes that have not been removed.
-    var current: [Node] { nodes.filter { $0.state != .removed } }
+    package var current: [Node] { nodes.filter { $0.state != .removed } }
 
     /// The nodes that the cluster has once all planned changes are made.
     var wanted: [Node] {
         let replaced = Set(current.flatMap(\.replaces))
         return current.filter { !replaced.contains($0.name) }
     }
+
+    var members: [Node] { wanted.filter { $0.state == .member } }
 
     var hasStarted: Bool { !nodes.contains { $0.state == .founder } }
 

@@ -14,6 +14,8 @@ final class SetupDirectory {
 
     static let inventoryFile: String = "inventory.json"
     private static let authorityKeyFile: String = "ca.key"
+    /// Marks a directory whose creation may be repeated. A CA without an inventory may otherwise be somebody's only one.
+    private static let creationMarker: String = ".creating"
     static let adminTokenFile: String = "admin.token"
     static let environmentFile: String = "admin.env"
     /// Clients on a node's own machine use these, whatever its other addresses are.
@@ -48,7 +50,11 @@ final class SetupDirectory {
                 "\(name) holds a cluster already. To add a machine, use vikdb setup add; for a new cluster, "
                     + "name another directory")
         }
-        guard files.isEmpty else { throw CommandFailure("\(name) is not empty: name a new directory") }
+        guard files.isEmpty || files.contains(where: { $0.hasPrefix(creationMarker) }) else {
+            throw CommandFailure("\(name) is not empty: name a new directory")
+        }
+        try directory.write([], to: creationMarker)
+        for file in files where file.wholeMatch(of: /node\d+\.bundle(\.tmp)?/) != nil { unlink(directory.path(file)) }
         guard chmod(name, 0o700) == 0 else { throw CommandFailure("\(name): \(errorText(errno))") }
         let authority = CertificateAuthority()
         try directory.write(authority.files.key, to: authorityKeyFile)
@@ -103,6 +109,7 @@ final class SetupDirectory {
         encoder.outputFormatting = [.prettyPrinted, .sortedKeys]
         let text = String(decoding: try! encoder.encode(inventory), as: UTF8.self)
         try write(line: text, to: Self.inventoryFile)
+        unlink(path(Self.creationMarker))
     }
 
     // MARK: Bundles
@@ -205,7 +212,7 @@ final class SetupDirectory {
 
     /// Writes the variables with which commands reach the cluster as its admin.
     func writeEnvironment(for inventory: Inventory) throws(CommandFailure) {
-        let endpoints = inventory.wanted.map(\.endpoint).joined(separator: ",")
+        let endpoints = inventory.members.map(\.endpoint).joined(separator: ",")
         let text = """
             # Written by vikdb setup finish. Run that again after moving this directory.
             export VIKDB_ENDPOINTS=\(endpoints.shellQuoted)

@@ -2,6 +2,7 @@ import Foundation
 import NIOCore
 import Testing
 import VikClient
+import VikCommandLine
 
 /// What operators are told about broken links, given the reports of some nodes.
 @Suite struct LinkMapTests {
@@ -50,7 +51,9 @@ import VikClient
 
         private func member(_ node: Int) -> [String: Any] {
             let role = learners.contains(node) ? "learner" : "voter"
-            return ["member_id": "\(node)", "node_id": "n\(node)", "address": "host\(node):1", "role": role]
+            return [
+                "member_id": "\(node)", "node_id": "n\(node)", "address": "host\(node):1", "role": role, "leads": false,
+            ]
         }
 
         private func peer(_ peer: Int, of node: Int) -> [String: Any] {

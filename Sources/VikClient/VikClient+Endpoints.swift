@@ -10,13 +10,4 @@ extension VikClient {
         var router = RequestRouter([endpoint], try pool.get().dialer)
         return try await router.send(request, until: .now, isStrict: false).decoded(type, answering: request)
     }
-
-    /// Requests a status once, from that endpoint only.
-    package func report(at path: String = "/cluster/status", from endpoint: APITarget) async -> NodeReport.Response {
-        do {
-            return (endpoint, .success(try await send(APIRequest(.get, path), to: endpoint, for: NodeReport.self)))
-        } catch {
-            return (endpoint, .failure(error))
-        }
-    }
 }

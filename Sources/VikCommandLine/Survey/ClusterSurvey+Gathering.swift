@@ -1,24 +1,6 @@
 import VikClient
 
-/// The state of the links between all nodes, at one moment. It also works before the first election.
-///
-/// Sentences contain text from the nodes, so print them with `LogText.escaped`.
-struct LinkSurvey: Sendable {
-    /// Empty if nothing is known to be wrong.
-    let problems: [String]
-    /// What could not be checked, such as the links between nodes of an earlier version.
-    let notes: [String]
-    /// What nodes say about themselves, such as that a certificate expires soon.
-    let warnings: [String]
-    /// Whether every member has reported, and every link is up.
-    let isComplete: Bool
-    /// Whether a node knows a leader, or is running without having reported.
-    let mayHaveLeader: Bool
-    /// Set if no endpoint gave its status. A denial takes precedence.
-    let failure: VikError?
-
-    private typealias Response = NodeReport.Response
-
+extension ClusterSurvey {
     /// In a brief survey, how long other endpoints get once one has reported. Their reports can also be relayed.
     private static let endpointMargin: Duration = .milliseconds(250)
     /// In a brief survey, how much longer a relayed report may take than the direct ones took.
@@ -30,48 +12,21 @@ struct LinkSurvey: Sendable {
     /// - Parameters:
     ///   - endpoints: some of the client's; nil for all.
     ///   - isBrief: for a command that only adds warnings, which a dead or frozen node must not hold up for long.
-    static func take(_ db: VikClient, at endpoints: [APITarget]? = nil, isBrief: Bool = false) async -> LinkSurvey {
+    package static func take(_ db: VikClient, at endpoints: [APITarget]? = nil, isBrief: Bool = false) async
+        -> ClusterSurvey
+    {
         let start = ContinuousClock.now
         let requests = (endpoints ?? db.endpoints).map { ($0, "/cluster/status") }
         let responses = await fetch(requests, db, afterFirstReport: isBrief ? endpointMargin : nil)
-        let direct = reportsOfFirstCluster(in: responses)
-        guard !direct.isEmpty else { return LinkSurvey(failed: responses) }
-        let relays = LinkMap(direct.map(\.1)).relays.compactMap { target, relay -> (APITarget, String)? in
-            direct.first { $0.1.nodeId == relay }.map { ($0.0, ClusterAnswer.Member.path(of: target) + "/status") }
+        let direct = ofFirstCluster(responses)
+        let relays = LinkMap(direct.map(\.report)).relays.compactMap { target, relay -> (APITarget, String)? in
+            direct.first { $0.report.nodeId == relay }.map {
+                ($0.endpoint, NodeReport.Member.path(of: target) + "/status")
+            }
         }
         let limit: Duration? = isBrief ? start.duration(to: .now) + relayMargin : nil
         let relayed = await fetch(relays, db, within: limit).compactMap { try? $0.result.get() }
-        return LinkSurvey(LinkMap(direct.map(\.1) + relayed), mismatch: NodeReport.clusterMismatch(among: responses))
-    }
-
-    /// Two clusters may use the same names, so their reports must not share a map.
-    private static func reportsOfFirstCluster(in responses: [Response]) -> [(APITarget, NodeReport)] {
-        let reports = responses.compactMap { response in (try? response.result.get()).map { (response.endpoint, $0) } }
-        let clusters = reports.map(\.1).filter(\.replication).compactMap(\.cluster)
-        guard let cluster = clusters.first else { return reports }
-        return reports.filter { _, report in report.cluster == nil || report.cluster == cluster }
-    }
-
-    private init(_ map: LinkMap, mismatch: String?) {
-        problems = (mismatch.map { [$0] } ?? []) + map.problems
-        notes = map.notes
-        warnings = map.warnings
-        isComplete = map.isComplete && mismatch == nil
-        mayHaveLeader = map.mayHaveLeader
-        failure = nil
-    }
-
-    private init(failed responses: [Response]) {
-        let errors = responses.compactMap { response -> VikError? in
-            if case .failure(let error) = response.result { error } else { nil }
-        }
-        let denial = errors.first(where: \.isDenial)
-        problems = (denial.map { [$0] } ?? errors).map { "cannot check the links: \($0.messageWithFlags)" }
-        notes = []
-        warnings = []
-        isComplete = false
-        mayHaveLeader = false
-        failure = denial ?? errors.first
+        return ClusterSurvey(responses, relayed: relayed)
     }
 
     /// Sends the requests concurrently, and returns the responses that arrive in time, in the same order.
@@ -106,5 +61,41 @@ struct LinkSurvey: Sendable {
     private static func timeout(after duration: Duration) async -> (Int, Response)? {
         try? await Task.sleep(for: duration)
         return nil
+    }
+}
+
+extension APIRequest {
+    /// A request for a member's own report. It is not retried if the member does not respond.
+    package static func about(_ member: NodeReport.Member, _ what: String) -> APIRequest {
+        var request = APIRequest(.get, member.path + what)
+        request.isPatient = false
+        return request
+    }
+}
+
+extension VikClient {
+    /// The status of whichever node responds within the timeout.
+    package func anyReport() async throws -> NodeReport {
+        try await send(APIRequest(.get, "/cluster/status"), for: NodeReport.self)
+    }
+
+    /// The cluster as its leader sees it or, if the leader does not respond, as the best informed node does.
+    package func clusterStatus() async throws -> NodeReport {
+        let own = try await anyReport()
+        guard own.isLeader == false else { return own }
+        guard let leader = own.members?.first(where: \.leads) else {
+            // This node may be partitioned or not yet a member.
+            moveOn()
+            return await ClusterSurvey.take(self, isBrief: true).view ?? own
+        }
+        return (try? await send(.about(leader, "/status"), for: NodeReport.self)) ?? own
+    }
+
+    fileprivate func report(at path: String, from endpoint: APITarget) async -> ClusterSurvey.Response {
+        do {
+            return (endpoint, .success(try await send(APIRequest(.get, path), to: endpoint, for: NodeReport.self)))
+        } catch {
+            return (endpoint, .failure(error))
+        }
     }
 }

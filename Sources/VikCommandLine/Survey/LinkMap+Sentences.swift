@@ -48,12 +48,7 @@ extension LinkMap {
         if node.isJoining { return "\(node.label) has no data and is waiting to join; its log says why." }
         // A restored member gets its name at its first start, so its machine's report cannot be matched to it.
         if node.name == nil, node.isVoter, !outsiders.isEmpty {
-            // Without a leader the list may be outdated, and the member's own disk newer than the restore.
-            guard nodes.contains(where: { $0.report?.leaderId != nil }) else {
-                return "\(node.label) is down or empty: see \"A lost majority\" in docs/backup-and-recovery.md."
-            }
-            return "\(node.label) has never started as a member. If it is \(Self.list(outsiders, "or")), restart it "
-                + "with its restored data, or remove the address and add the node."
+            return "\(node.label) is down, or is \(Self.list(outsiders, "or")) without data: see docs/machines.md."
         }
         let place = node.name == nil ? "" : node.address.map { " at \($0)" } ?? ""
         return "\(node.label) is down or cut off: \(senders) cannot reach it\(place)\(Self.reason(failures.first?.1))."

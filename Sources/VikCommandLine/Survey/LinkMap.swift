@@ -1,7 +1,7 @@
 /// The links of a cluster, combined from the reports of any of its nodes. Both ends see a link, so one report is
-/// enough to know its state. The web page has the same rules in `links.js`.
+/// enough to know its state. The web page has the same rules in `links.js`, and the same test cases.
 package struct LinkMap: Sendable {
-    struct Node: Sendable {
+    package struct Node: Sendable {
         let id: String
         /// Nil for a founder that nobody has heard from.
         var name: String?
@@ -10,13 +10,12 @@ package struct LinkMap: Sendable {
         var isVoter: Bool = false
         var report: NodeReport?
 
-        var label: String { name ?? address ?? id }
-        /// Such a node serves its API, but opens its replication port only once a majority has confirmed it.
-        var isJoining: Bool { report?.members?.isEmpty == true && report?.memberId == nil }
+        package var label: String { name ?? address ?? id }
+        var isJoining: Bool { report?.isJoining == true }
     }
 
     /// Ordered by label.
-    private(set) var nodes: [Node] = []
+    package private(set) var nodes: [Node] = []
     /// The names of nodes that reported, but are not members.
     private(set) var outsiders: [String] = []
 
@@ -100,11 +99,11 @@ package struct LinkMap: Sendable {
     }
 
     /// Whether there is no sign that the node takes part in replication.
-    func isDown(_ node: Node) -> Bool { (node.report == nil || node.isJoining) && isIsolated(node) }
+    package func isDown(_ node: Node) -> Bool { (node.report == nil || node.isJoining) && isIsolated(node) }
 
     /// The smallest sets of voters whose loss would leave no candidate that can exchange messages with a majority. If
     /// there is none already, that is the empty set. Unknown links count as working.
-    var smallestFatalLosses: [[Node]] {
+    package var smallestFatalLosses: [[Node]] {
         let voters = nodes.filter(\.isVoter)
         let live = voters.filter { !isDown($0) }
         // A cluster has at most 15 members, so all subsets can be tried. Bit n stands for `live[n]`.

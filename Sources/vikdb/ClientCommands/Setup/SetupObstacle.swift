@@ -1,0 +1,73 @@
+import VikClient
+import VikPlatform
+
+/// Why `vikdb setup finish` cannot finish. None of these advises discarding data or chooses among its copies, since
+/// only `vikdb recover` can compare them.
+package enum SetupObstacle: Equatable {
+    case unreachable(Inventory.Node, VikError)
+    case otherNodeResponds(Inventory.Node, name: String?)
+    case severalClusters(String)
+    case unrelatedCluster(members: [String])
+    /// Founders without their list, in a cluster that has never been seen.
+    case cannotFound([String])
+    case noMajority(missing: [String])
+    case noLeader
+    case nameTaken(String, address: String)
+    case removed(Inventory.Node)
+    case lacksRestoredData(Inventory.Node)
+    case notJoined(Inventory.Node, others: [String])
+    case needsPromotion(String)
+    case notServing(Inventory.Node, String)
+    case removalPostponed(String)
+    case links(String)
+
+    /// - Parameter serving: for the commands in it. After a restore onto other machines, admin.env names the old ones.
+    func sentence(in directory: SetupDirectory, serving: [Inventory.Node]) -> String {
+        let endpoints = "-endpoints " + serving.map(\.endpoint).joined(separator: ",").shellQuoted
+        let inventoryFile = directory.path(SetupDirectory.inventoryFile)
+        func add(_ node: Inventory.Node) -> String {
+            "vikdb add \(node.name) \(node.replicationAddress.shellQuoted) \(endpoints)"
+        }
+        switch self {
+        case .unreachable(let node, let error) where error.isDenial:
+            return "\(node.name) accepts neither admin.token nor root.token: \(error.message)"
+        case .unreachable(let node, let error) where error.origin == .noConnection:
+            return "\(node.name): \(error.message). Check that its bundle is installed, that the node runs, and that "
+                + "port \(node.apiPort) is open to this machine"
+        case .unreachable(let node, let error): return "\(node.name): \(error.message)"
+        case .otherNodeResponds(let node, let name):
+            return "\(name ?? "a standalone node") responds at \(node.endpoint), instead of \(node.name)"
+        case .severalClusters(let sentence), .links(let sentence): return sentence
+        case .unrelatedCluster(let members):
+            return
+                "the cluster of \(members.joined(separator: ", ")) is neither the one in \(inventoryFile), nor was it "
+                + "recovered from that. If it was founded again on empty disks, it is open to any client. Stop those "
+                + "nodes now, and see \"Two clusters\" in docs/machines.md"
+        case .cannotFound(let names):
+            return
+                "the list of founders is missing from the disk of \(names.joined(separator: ", ")): mount it. Only if "
+                + "this cluster has never run, repeat vikdb setup install there with -found"
+        case .noMajority(let missing):
+            return
+                "there is no majority without the data of \(missing.joined(separator: ", ")): start those nodes with "
+                + "their own disks mounted. If those are gone for good, see \"A lost majority\" in docs/machines.md"
+        case .noLeader: return "the nodes have not elected a leader yet"
+        case .nameTaken(let name, let address):
+            return "the cluster has another \(name), at \(address). Rename the new node in \(inventoryFile), run "
+                + "vikdb setup renew, and install its new bundle"
+        case .removed(let node): return "\(node.name) runs, but is no longer a member. Stop it, or run: \(add(node))"
+        case .lacksRestoredData(let node):
+            return "\(node.name) has started without its restored data. Let it copy the others': "
+                + "vikdb remove \(node.replicationAddress.shellQuoted) \(endpoints) && \(add(node))"
+        case .notJoined(let node, let others):
+            return "\(node.name) has not joined yet. If that lasts, check that the replication ports are open in both "
+                + "directions, that \(directory.path(SetupFiles.clusterSecret)) is the members' secret, and that its "
+                + "vikdb.conf names them. If it does not, replace its cluster or join line with "
+                + "join = \(others.joined(separator: ",")) and restart it"
+        case .needsPromotion(let name): return "\(name) must vote before it replaces a node; run: vikdb promote \(name)"
+        case .notServing(let node, let cause): return "\(node.name): \(cause)"
+        case .removalPostponed(let name):
+            return "\(name) stays a member until all links are up; if it is the cause, stop it"
+        }
+    }
+}

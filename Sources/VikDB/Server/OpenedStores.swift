@@ -59,7 +59,7 @@ package struct OpenedStores {
     }
 
     /// The newest configuration in the stores, committed or not.
-    var configuration: Configuration? { recovered.state.configurations.last?.configuration }
+    package var configuration: Configuration? { recovered.state.configurations.last?.configuration }
 
     /// `settings`, with the `-node-id` that the cluster knows. If the log shows that the node was removed, the node
     /// asks the remaining members for its identity, because it may have been re-added under a new member id.

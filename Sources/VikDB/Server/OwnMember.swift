@@ -100,19 +100,28 @@ package struct OwnMember: Sendable {
     private static func promoteStandalone(
         _ member: Member, _ replication: NodeSettings.Replication, _ isLocal: @escaping OwnAddress.HostCheck
     ) throws(StartError) -> OwnMember {
-        guard case .bootstrap(let founders) = replication.start else {
-            throw .flags(
-                "these directories hold a standalone node's data, so it cannot join a cluster: start it with "
-                    + "only its own address in -cluster, then add the other nodes to it; or join with other directories"
-            )
+        let own: HostPort
+        switch replication.start {
+        case .joining(let join):
+            // That is how `vikdb setup` installs the only member of a cluster.
+            guard join.members.count == 1,
+                let address = try? OwnAddress.find(
+                    in: join.members, port: join.port, advertised: join.advertised, isLocal: { isLocal($0) == true })
+            else {
+                throw .flags(
+                    "these directories hold a standalone node's data, so it cannot join a cluster: start it with only "
+                        + "its own address in -cluster, then add the other nodes to it; or join with other directories")
+            }
+            own = address
+        case .bootstrap(let founders):
+            guard founders.cluster.count == 1 else {
+                throw .flags(
+                    "these directories hold a standalone node's data, which the other nodes in -cluster lack: start it "
+                        + "with only its own address, then add the others to it")
+            }
+            own = try OwnAddress.find(
+                in: founders.cluster, port: founders.port, advertised: founders.advertised, isLocal: isLocal)
         }
-        guard founders.cluster.count == 1 else {
-            throw .flags(
-                "these directories hold a standalone node's data, which the other nodes in -cluster lack: start it "
-                    + "with only its own address, then add the others to it")
-        }
-        let own = try OwnAddress.find(
-            in: founders.cluster, port: founders.port, advertised: founders.advertised, isLocal: isLocal)
         return OwnMember(id: member.id, address: own, peers: [], founders: [], source: .cluster)
     }
 

@@ -24,6 +24,10 @@ struct NodeInstallation {
     private(set) var kind: Kind = .new
     /// Whether the node has been installed here, but has never run. An unmounted disk lacks the owner's file too.
     let hasNeverRun: Bool
+    /// The line that replaces an installed node's `cluster` or `join`.
+    private(set) var refreshedJoin: JoinSetting?
+    /// Whether the node gets the right to found its cluster.
+    private(set) var founds: Bool = false
     private let hasStore: Bool
     private let bundle: NodeBundle
     private let layout: NodeLayout
@@ -38,7 +42,9 @@ struct NodeInstallation {
         "require-secure-peers": "true",
     ]
 
-    init(_ bundle: NodeBundle, into layout: NodeLayout, for account: ServiceAccount?, isBehindNAT: Bool)
+    init(
+        _ bundle: NodeBundle, into layout: NodeLayout, for account: ServiceAccount?, isBehindNAT: Bool, mustFound: Bool
+    )
         throws(CommandFailure)
     {
         self.bundle = bundle
@@ -49,16 +55,24 @@ struct NodeInstallation {
         hasStore = !storeFiles.isEmpty
         hasNeverRun = storeFiles.isEmpty && access(layout.dataOwner, F_OK) == 0
         try checkDates()
+        guard !mustFound || bundle.start == .cluster else {
+            throw CommandFailure(
+                "-found: the cluster of this bundle has run already. If its data is lost, see docs/machines.md")
+        }
         if let settings = try customSettings() {
             files = try renewedFiles(settings)
             kind = files.isEmpty ? .unchanged : .renewal
+            founds = mustFound
+            if founds { files.append(foundersFile) }
+            if bundle.isSecured { refreshedJoin = JoinSetting(for: bundle, refreshing: settings) }
         } else {
+            founds = mustFound || (bundle.start == .cluster && !bundle.isSecured)
             files = try newFiles(isBehindNAT: isBehindNAT)
         }
     }
 
     func perform() throws(CommandFailure) {
-        if kind == .new {
+        if kind == .new || founds {
             try SetupFiles.createDirectory(layout.directory, mode: account == nil ? 0o700 : 0o755)
             let isNew = try SetupFiles.createDirectory(layout.dataDirectory, mode: account == nil ? 0o700 : 0o750)
             if isNew, let account, chown(layout.dataDirectory, account.user, account.group) != 0 {
@@ -71,6 +85,12 @@ struct NodeInstallation {
                 file.contents, to: file.path, mode: file.isSecret ? secretMode : 0o644,
                 group: file.isSecret ? account?.group : nil)
         }
+        if let refreshedJoin { try SetupFiles.edit(layout.settings, refreshedJoin.applied) }
+    }
+
+    private var foundersFile: File {
+        let path = FoundersFile(in: layout.dataDirectory).path
+        return File(path: path, contents: FoundersFile.contents(listing: bundle.peers), isSecret: false)
     }
 
     private func checkDates() throws(CommandFailure) {
@@ -121,9 +141,12 @@ struct NodeInstallation {
         }
         if !isBehindNAT { try checkAddress() }
         if account != nil { try checkPorts() }
-        let settings = Array(layout.settingsText(for: bundle, isBehindNAT: isBehindNAT).utf8)
+        // With ip_nonlocal_bind, every founder's address looks like this machine's.
+        let isAmbiguous = founds && bundle.peers.count { SystemHosts.isBindable($0.host) == true } > 1
+        let settings = Array(layout.settingsText(for: bundle, namesOwnAddress: isBehindNAT || isAmbiguous).utf8)
         // The owner comes first and the settings last, so that an interrupted installation can be repeated.
         return [File(path: layout.dataOwner, contents: owner, isSecret: false)] + credentials
+            + (founds ? [foundersFile] : [])
             + [File(path: layout.settings, contents: settings, isSecret: false)]
     }
 

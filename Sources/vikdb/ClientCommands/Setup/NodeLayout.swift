@@ -3,13 +3,13 @@ import VikPlatform
 import VikWire
 
 /// Where an installed node keeps its files.
-struct NodeLayout {
+package struct NodeLayout: Sendable {
     /// Absolute paths.
     let directory: String
     let dataDirectory: String
 
     /// That of the systemd service.
-    static let system = NodeLayout(directory: "/etc/vikdb", dataDirectory: "/var/lib/vikdb")
+    package static let system = NodeLayout(directory: "/etc/vikdb", dataDirectory: "/var/lib/vikdb")
 
     /// Everything in one directory.
     static func contained(in directory: String) -> NodeLayout {
@@ -17,7 +17,7 @@ struct NodeLayout {
         return NodeLayout(directory: path, dataDirectory: path + "/data")
     }
 
-    var settings: String { directory + "/vikdb.conf" }
+    package var settings: String { directory + "/vikdb.conf" }
     var certificate: String { directory + "/node.pem" }
     var key: String { directory + "/node.key" }
     var authority: String { directory + "/" + SetupFiles.authority }
@@ -32,21 +32,21 @@ struct NodeLayout {
 
     /// The contents of the settings file.
     ///
-    /// - Parameter isBehindNAT: whether the node's address belongs to a router that forwards its ports.
-    func settingsText(for bundle: NodeBundle, isBehindNAT: Bool) -> String {
+    /// - Parameter namesOwnAddress: whether the node could not tell which address is its own, as behind NAT.
+    func settingsText(for bundle: NodeBundle, namesOwnAddress: Bool) -> String {
         // Several nodes on one machine differ only in their loopback addresses.
         let isLoopback = HostList.isLoopback(bundle.address.host)
         let api = try! HostPort(host: isLoopback ? bundle.address.host : "", port: bundle.apiPort, forListening: true)
         var lines = [
-            "# Written by vikdb setup, which never changes it again. vikdb(1) describes all settings.",
+            "# Written by vikdb setup, which later changes only the line with join. vikdb(1) describes all settings.",
             "# After a change, restart the node.",
             "",
             "node-id = \(bundle.nodeName)",
-            "\(bundle.start.rawValue) = \(bundle.peers.map(\.description).joined(separator: ","))",
+            JoinSetting(for: bundle).line,
             "addr = \(api)",
             "replication-port = \(bundle.address.port)",
         ]
-        if isBehindNAT || isLoopback { lines.append("advertise-replication = \(bundle.address)") }
+        if namesOwnAddress || isLoopback { lines.append("advertise-replication = \(bundle.address)") }
         lines += [
             "data-dir = \(Self.value(dataDirectory))",
             "",

@@ -65,6 +65,18 @@ enum SetupFiles {
         }
     }
 
+    /// Replaces the contents of a file atomically. Its owner and mode stay, and so does a link to it.
+    static func edit(_ name: String, _ change: ([UInt8]) -> [UInt8]) throws(CommandFailure) {
+        let path = PosixFileSystem().canonicalPath(name)
+        var status = stat()
+        guard let contents = try read(path), stat(path, &status) == 0 else {
+            throw CommandFailure("\(name) is missing")
+        }
+        try write(change(contents), to: path, mode: status.st_mode & 0o777, group: status.st_gid)
+        // Only root can, and only root needs to.
+        chown(path, status.st_uid, status.st_gid)
+    }
+
     /// Creates a directory and its parents, unless it exists.
     ///
     /// - Returns: whether it is new.

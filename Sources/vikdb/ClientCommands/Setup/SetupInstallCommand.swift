@@ -14,8 +14,9 @@ struct SetupInstallCommand: Subcommand {
             for the other nodes. If the bundle is damaged, or the machine has another node's settings or data, it \
             changes nothing.
 
-            On an installed node it replaces only the certificate, its key and the CA's certificate, and never with \
-            older ones. The node uses them within ten seconds, without a restart.
+            On an installed node it replaces the certificate, its key and the CA's certificate, and never with \
+            older ones. The node uses them within ten seconds, without a restart. A bundle from after the first \
+            finish also adds the current members to the setting join, which replaces cluster.
             """)
 
     @Argument(
@@ -34,6 +35,12 @@ struct SetupInstallCommand: Subcommand {
         help: "The bundle's address belongs to a router, which forwards both ports to this machine.")
     var isBehindNAT: Bool = false
 
+    @Flag(
+        name: .both("found"),
+        help:
+            "Let this node found the cluster, and restart it. For a disk that was emptied before the cluster ever ran.")
+    var mustFound: Bool = false
+
     func execute() -> Int32 {
         CommandFailure.report(as: "setup install") { () throws(CommandFailure) in
             let bundle = try readBundle()
@@ -43,15 +50,18 @@ struct SetupInstallCommand: Subcommand {
                     "-into: the path must not contain quotes or line breaks", status: SetupStatus.usage)
             }
             let account = into == nil ? try ServiceAccount() : nil
-            let installation = try NodeInstallation(bundle, into: layout, for: account, isBehindNAT: isBehindNAT)
+            let installation = try NodeInstallation(
+                bundle, into: layout, for: account, isBehindNAT: isBehindNAT, mustFound: mustFound)
             try installation.perform()
             report(installation.kind, of: bundle, in: layout)
+            if let join = installation.refreshedJoin {
+                print("Changed \(LogText.escaped(layout.settings)), for the node's next start: \(join.line)")
+            }
             // A renewal starts nothing, because the node may have been stopped on purpose, with its disk unmounted.
             let mayBeInterrupted = installation.kind == .unchanged && installation.hasNeverRun
-            guard installation.kind == .new || mayBeInterrupted else { return }
+            guard installation.kind == .new || mayBeInterrupted || mustFound else { return }
             try start(layout)
-            // The bundle of an only member always starts a new cluster, which is open at first.
-            if !bundle.isSecured || bundle.start == .cluster { print(SetupInstructions.openClusterNotice) }
+            if !bundle.isSecured || installation.founds { print(SetupInstructions.openClusterNotice) }
         }
     }
 
@@ -97,7 +107,7 @@ struct SetupInstallCommand: Subcommand {
         }
         try systemctl(["enable", "--quiet", "vikdb.service"])
         // A first start lasts until the other nodes have started too.
-        try systemctl(["start", "--no-block", "vikdb.service"])
+        try systemctl([mustFound ? "restart" : "start", "--no-block", "vikdb.service"])
         print("The service is enabled and starting; journalctl -u vikdb shows its log.")
     }
 

@@ -42,14 +42,16 @@ enum NodeProgram {
                 wanted: flags.limits.maxConnections, httpThreads: settings.httpThreads, logger: logger)
             settings.engine.maxOpenTables += descriptors.extraTables(
                 connections: settings.gateway.maxConnections, httpThreads: settings.httpThreads)
-            started = try start(settings, signals, reloading, logger) { members in
+            let founding = try Founding(flags)
+            started = try start(settings, founding, signals, reloading, logger) { members in
                 termination.withLock { termination in
                     termination.membersToAsk = members
                     // While the node is stopping nobody waits for signals, so one would kill the process.
                     if !termination.isStopping { signals.end() }
                 }
             }
-            if started != nil {
+            if let started {
+                founding?.removeFileAfterFirstEntry(of: started, logger: logger)
                 logger.notice(
                     "opened the store",
                     metadata: ["wal_path": "\(settings.logDirectory)", "sstable_dir": "\(settings.tableDirectory)"])
@@ -108,13 +110,15 @@ enum NodeProgram {
 
     /// Opens the stores and starts the node. Returns nil if a signal came while the node was waiting to join a cluster.
     private static func start(
-        _ settings: NodeSettings, _ signals: TerminationSignals, _ reloading: Reloading, _ logger: Logger,
+        _ settings: NodeSettings, _ founding: Founding?, _ signals: TerminationSignals, _ reloading: Reloading,
+        _ logger: Logger,
         whenReplaced: @escaping @Sendable ([HostPort]) -> Void
     ) throws(StartError) -> Node? {
         let stores = try signals.endingWhile { () throws(StartError) in
             try OpenedStores.open(settings, logger: logger)
         }
-        let settings = stores.settingsToStart(settings)
+        var settings = stores.settingsToStart(settings)
+        if stores.configuration == nil { try founding?.apply(to: &settings, logger: logger) }
         let api = try signals.endingWhile { () throws(StartError) in try ClientAPI.bind(settings, logger: logger) }
         var joined: JoinedMember?
         if let request = try stores.joinRequest(settings) {

@@ -37,7 +37,7 @@ extension Flags {
                 throw ValidationError("-bootstrap-without \(absent) is not an entry in -cluster")
             }
         }
-        if main.cluster == nil, !replication.bootstrapWithout.isEmpty {
+        if main.nodeID == nil, !replication.bootstrapWithout.isEmpty {
             throw ValidationError("-bootstrap-without needs -cluster")
         }
         if main.nodeID == nil {

@@ -77,6 +77,7 @@ package struct Coverage: Sendable {
         case changesGone = "places in the log that were gone"
         case recoveries = "copies of a disk that went on alone, with all that was committed"
         case successions = "clusters that lost their majority, and went on"
+        case retirements = "former members that found their successor"
         case otherClustersRejected = "dialled by a member of the other cluster"
         case successorsGrown = "members added to them"
         case backups = "backups that were read to their end"

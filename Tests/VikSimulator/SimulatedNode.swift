@@ -41,6 +41,8 @@ package final class SimulatedNode {
     package var hasNoticedRollback: Bool { rollback?.isNoticed ?? false }
     /// It belongs to the cluster that has lost its majority, see ``Simulation/judging(_:_:)``.
     var isFormer = false
+    /// For a former member: whether the recovery has created a successor, rather than an unrelated cluster.
+    var hasSuccessor: Bool = false
     /// The replaced disk, kept for later.
     var formerStore: ShelvedStore?
 
@@ -148,6 +150,12 @@ final class SimulatedProcess {
     var wasLeader = false
     /// Whether it was the leader before its last turn.
     var ledBefore = false
+    /// The members of its stored configuration that it has not yet tried to dial.
+    var untriedPeers: Set<MemberID> = []
+    let hardStateAtStart: HardState
+    /// For a former member, when replies from the new cluster begin to arrive, and when its first second is over.
+    var successorRepliesAt: UInt64 = 0
+    var firstSecondEndsAt: UInt64 = 0
     /// As of the previous turn.
     var seenConfiguration: Configuration?
     /// The early replies of the current turn, and the results of earlier ones whose entries are not applied here yet.
@@ -180,6 +188,8 @@ final class SimulatedProcess {
             logger: Logger(label: node.nodeName) { _ in SwiftLogNoOpLogHandler() }, seed: seed,
             clock: clock, wallClock: wallClock)
         shadow = LogShadow(recovered.state)
+        hardStateAtStart = recovered.state.hardState
+        untriedPeers = Set(shell.core.peers.map(\.id))
         seenTerm = shell.core.term
         seenCommit = shell.core.commit
         seenApplied = shell.applied

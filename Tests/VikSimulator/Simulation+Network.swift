@@ -90,7 +90,7 @@ extension Simulation {
     /// Periodically dials every peer that is not connected.
     func scheduleConnecting(_ process: SimulatedProcess, after delay: UInt64) {
         at(process, after: delay) { [unowned self] in
-            for peer in nodes where peer !== process.node { connect(process, to: peer) }
+            for peer in nodes where peer !== process.node { dial(peer, from: process) }
             followSnapshotWishes(of: process)
             followAppendLinks(of: process)
             scheduleConnecting(process, after: draw(20_000...60_000))
@@ -131,6 +131,22 @@ extension Simulation {
         return process.members(at: target.address).min()
     }
 
+    private func dial(_ peer: SimulatedNode, from process: SimulatedProcess) {
+        // A slow reply gives the former members time for an election.
+        if process.node.isFormer, !peer.isFormer, now < process.successorRepliesAt { return }
+        connect(process, to: peer)
+        // A paused node or a cut link does not even refuse the connection.
+        guard !process.untriedPeers.isEmpty, !peer.isPaused, network.connects(process.node.position, peer.position)
+        else { return }
+        for member in process.members(at: peer.process?.address ?? peer.address).sorted() {
+            guard process.untriedPeers.remove(member) != nil, process.connected[peer.position] == nil else { continue }
+            let link = PeerLinks(
+                member: member, address: peer.address, nodeName: nil, outgoing: .failed(.refused, error: "refused"),
+                incoming: .unexplained)
+            arrive(.linksChanged([link]), at: process)
+        }
+    }
+
     /// Performs a handshake with the same checks as the real transport.
     private func connect(_ process: SimulatedProcess, to peer: SimulatedNode) {
         guard let target = peer.process, !peer.isPaused, process.connected[peer.position] == nil,
@@ -149,9 +165,9 @@ extension Simulation {
                 }
                 verifyOwnIdentity(target)
             }
-            guard rejection.isOfFormerMember || rejection.isOfNewcomer else { return }
-            if rejection.isOfNewcomer { answer = target.rejection(to: hello) }
-            answer.isPeerUnknown = true
+            guard rejection.isOfFormerMember || rejection.isOfNewcomer || rejection.isOfOtherCluster else { return }
+            if !rejection.isOfFormerMember { answer = target.rejection(to: hello) }
+            answer.isPeerUnknown = !rejection.isOfOtherCluster
         } else if target.shell.storeRejection(of: hello) != nil {
             coverage[.storesRejected] += 1
             answer.isStoreRejected = true
@@ -161,6 +177,10 @@ extension Simulation {
         guard let frame = try? FrameDecoder(mode: .helloReply).next(from: &buffer), (try? Hello(from: frame)) == answer
         else { return fail("the codec changes a hello") }
         if let rejection = process.rejection(of: answer, dialled: member) {
+            if rejection.isBySuccessor {
+                checkAbstention(of: process, dialling: member)
+                arrive(.foundSuccessor(answer), at: process)
+            }
             if rejection.isByStrangers {
                 arrive(.unknownToPeer(answer), at: process)
                 verifyOwnIdentity(process)
@@ -180,6 +200,7 @@ extension Simulation {
             10, UInt64(process.node.position), UInt64(peer.position),
             text: "\(process.node.nodeName) reaches \(peer.nodeName)")
         process.connected[peer.position] = target.number
+        process.untriedPeers.remove(member)
         arrive(.peerAccepted(hello), at: target)
         arrive(.peerConnected(answer, acknowledged: acknowledged), at: process)
         if network.carriesAppends(from: process.node.position, to: peer.position) {

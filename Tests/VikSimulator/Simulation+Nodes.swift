@@ -22,6 +22,7 @@ extension Simulation {
         // A spare does not start before it is a member: until then it would only ask for its identity.
         guard node.process == nil, violation == nil, node.member != .none else { return }
         node.isRestartDue = false
+        guard !node.disk.exists(SimulatedNode.logDirectory + "/" + StoreIdentity.retiredName) else { return }
         replaceOlderCopy(of: node)
         if isFaulty, profile.faults.contains(.crash), node.rollback == nil, chance(10) { crashInRecovery(node) }
         judging(node) { run(node) }
@@ -55,6 +56,10 @@ extension Simulation {
                 seed: random.next(),
                 clock: makeClock(), wallClock: profile.http == nil ? nil : makeWallClock())
             node.process = process
+            if node.isFormer {
+                process.successorRepliesAt = now + draw(0...900_000)
+                process.firstSecondEndsAt = now + 1_000_000
+            }
             process.gateway = profile.http.map { SimulatedGateway(of: process, $0.gateway, in: self) }
             trace.note(
                 2, UInt64(node.position), process.shell.core.term.rawValue, process.shell.core.lastIndex.rawValue,
@@ -194,7 +199,9 @@ extension Simulation {
         takeReplies()
         process.gateway?.wake()
         if let failure = process.shell.failure {
-            if case .rolledBack = failure, process.node.rollback != nil {
+            if case .retired = failure {
+                retire(process.node)
+            } else if case .rolledBack = failure, process.node.rollback != nil {
                 noticeRollback(of: process, failure)
             } else if process.node.expectsFailure {
                 coverage[.diskErrors] += 1

@@ -13,7 +13,7 @@ extension Simulation {
     /// others never came back. The simulated cluster is unaffected.
     func recoverCopy(of node: SimulatedNode) {
         guard node.process == nil, node.rollback == nil else { return }
-        if recover(node, on: node.disk.copy()) != nil { coverage[.recoveries] += 1 }
+        if recover(node, on: node.disk.copy(), fences: false) != nil { coverage[.recoveries] += 1 }
     }
 
     /// All nodes lose power, a majority of the disks appear lost for good, and an operator recovers the most up-to-date
@@ -31,10 +31,11 @@ extension Simulation {
         }
         let (voters, quorum) = voters(of: oracle.configuration)
         let left = voters.shuffled(using: &random).prefix(max(0, voters.count - quorum))
+        let fences = chance(60)
         guard violation == nil, nodes.allSatisfy({ $0.rollback == nil }),
             let survivor = left.compactMap({ node in lastPlace(of: node).map { (node, $0) } })
                 .max(by: { $0.1 < $1.1 })?.0,
-            let successor = recover(survivor, on: survivor.disk)
+            let successor = recover(survivor, on: survivor.disk, fences: fences)
         else { return }
         coverage[.successions] += 1
         trace.note(23, UInt64(survivor.position), text: "\(survivor.nodeName) goes on alone")
@@ -42,7 +43,10 @@ extension Simulation {
         survivor.claims = Claims()
         survivor.formerStore = nil
         start(survivor)
-        for node in nodes where node.isFormer { bringBackFormer(node) }
+        for node in nodes where node.isFormer {
+            node.hasSuccessor = fences
+            bringBackFormer(node)
+        }
         startClients()
         isFaulty = true
         hostility = profile
@@ -51,6 +55,27 @@ extension Simulation {
         scheduleFault()
         scheduleGrowth()
         run(for: profile.faultyTime / 2)
+    }
+
+    /// Ends a node as its program does. It never starts on that disk again.
+    func retire(_ node: SimulatedNode) {
+        guard node.isFormer, node.hasSuccessor else { return fail("\(node.nodeName) retires without a successor") }
+        coverage[.retirements] += 1
+        crash(node, restartAfter: nil)
+        do {
+            try StoreIdentity.retire([SimulatedNode.logDirectory, SimulatedNode.tableDirectory], node.disk)
+        } catch {
+            fail("\(node.nodeName) cannot retire: \(error)")
+        }
+    }
+
+    /// A node whose first dial finds the successor within a second has cast no vote, not even for itself. So such nodes
+    /// elect no leader, and acknowledge nothing.
+    func checkAbstention(of process: SimulatedProcess, dialling member: MemberID) {
+        guard now < process.firstSecondEndsAt, process.untriedPeers.contains(member) else { return }
+        let state = process.shell.core.hardState
+        let isOldVote = state.term == process.hardStateAtStart.term && state.vote == process.hardStateAtStart.vote
+        if state.vote != .none, !isOldVote { fail("\(process.node.nodeName) has voted before it found its successor") }
     }
 
     private func lastPlace(of node: SimulatedNode) -> LogPlace? {
@@ -92,19 +117,22 @@ extension Simulation {
     /// Recovers a member's disk, sometimes interrupted by a power loss. No committed data may be missing.
     ///
     /// - Returns: the oracle for the new cluster; nil if there is nothing to recover.
-    private func recover(_ node: SimulatedNode, on disk: MemoryFileSystem) -> SafetyOracle? {
+    private func recover(_ node: SimulatedNode, on disk: MemoryFileSystem, fences: Bool) -> SafetyOracle? {
         // Recovery writes tables, so the operator makes room first.
         disk.capacity = .max
         let last: LogPlace
         let index: LogIndex
         do throws(StorageError) {
             last = try survivor(on: disk).last
+            let predecessor = fences ? try survivor(on: disk).configuration.clusterID : nil
             if chance(30) {
                 disk.crashAfter(calls: .random(in: 0..<100, using: &random))
-                _ = try? survivor(on: disk).forceNewCluster(at: Self.recoveryTime, using: &random)
+                _ = try? survivor(on: disk).forceNewCluster(
+                    at: Self.recoveryTime, succeeding: predecessor, using: &random)
                 disk.crash(keep: drawKeep(), using: &random)
             }
-            index = try survivor(on: disk).forceNewCluster(at: Self.recoveryTime, using: &random)
+            index = try survivor(on: disk).forceNewCluster(
+                at: Self.recoveryTime, succeeding: predecessor, using: &random)
         } catch {
             // An empty log, or a store that is not on record.
             if case .incompatible = error { return nil }

@@ -35,6 +35,8 @@ package enum NodeInput: Sendable {
     indirect case unknownToPeer(Hello)
     /// A member of this cluster says that another store is on record for this node.
     indirect case storeRejected(Hello)
+    /// The node at a member's address belongs to a cluster that was recovered from this one.
+    indirect case foundSuccessor(Hello)
     /// The log lane wrote and synced a group.
     case persisted(sequence: UInt64, duration: TimeAmount)
     /// The log lane saved the hard state of a group, but the disk has no space for its entries.

@@ -185,6 +185,7 @@ extension NodeShell {
         // Acknowledgements of the member's previous process may have arrived after that connection broke.
         core.disconnected(hello.member)
         if hello.channel == .control { core.expectAppends(to: hello.member) }
+        successorCheck.noteAttempt(at: hello.member)
         bootstrap.record(hello)
         bootstrapIfPossible()
     }
@@ -270,6 +271,15 @@ extension NodeShell {
     func noteRejected(by hello: Hello) {
         guard rejections.noteRejected(by: hello.nodeName) else { return }
         events.isRejected(StoreTexts.rejected(by: hello.nodeName, timeout: options.raft.usedStoreTimeout))
+    }
+
+    func retire(replacedBy hello: Hello) {
+        guard phase.isLogOpen else { return }
+        let end = core.logEnd
+        let reason =
+            "this node retires, since \(hello.nodeName) at \(hello.address) belongs to a recovered cluster that has "
+            + "replaced its own. Its log ends with version \(end.durableIndex) of term \(end.durableTerm)"
+        fail(.retired(path: upkeep.logDirectory, reason: reason))
     }
 
     /// Answers a join request with the node's member id.

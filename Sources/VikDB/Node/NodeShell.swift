@@ -55,6 +55,7 @@ package final class NodeShell {
 
     // The cluster.
     var bootstrap: BootstrapAttempt
+    var successorCheck: SuccessorCheck
     var dialList = DialList()
     var rejections = PeerRejections()
 
@@ -115,6 +116,8 @@ package final class NodeShell {
             seed: random.next())
         bootstrap = BootstrapAttempt(
             identity, isNew: core.storeState != .entries, clusterID: ClusterID(using: &random))
+        successorCheck = SuccessorCheck(of: core.peers.map(\.id))
+        core.abstains = !successorCheck.isComplete(at: .start)
         let firstReadContext = random.next()
         forwarded = ForwardedWrites(firstID: random.next())
         peerRequests = PeerRequests(firstID: random.next())
@@ -205,6 +208,7 @@ package final class NodeShell {
             peerRequests.abandon(at: member, &replies)
             core.setAppends(to: member, areCutOff: true)
         case .linksChanged(let report):
+            for link in report where link.outgoing.fault != nil { successorCheck.noteAttempt(at: link.member) }
             links.update(report, at: clock())
             status.board.update { $0.peers = links.peers }
         case .snapshotConnected(let member): outgoing.connection(to: member, isOpen: true)
@@ -216,6 +220,7 @@ package final class NodeShell {
             let isFirstTime = rejections.noteUnknown()
             if isFirstTime { events.isUnknown(to: hello) }
         case .storeRejected(let hello): noteRejected(by: hello)
+        case .foundSuccessor(let hello): retire(replacedBy: hello)
         case .acquainted(let hello): acquaint(hello)
 
         case .persisted(let sequence, let duration):
@@ -318,6 +323,7 @@ package final class NodeShell {
 
     private func tick() {
         now += .tick
+        if core.abstains, successorCheck.isComplete(at: now) { core.abstains = false }
         core.tick()
         applier.stage.tick(applicable: core.applicable, at: now)
         checkHealth()

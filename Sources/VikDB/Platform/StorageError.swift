@@ -15,6 +15,8 @@ package enum StorageError: Error, Equatable, Sendable, CustomStringConvertible {
     case incompatible(path: String, reason: String)
     /// The files are intact, but older than what this node has promised, or in conflict with the rest of the cluster.
     case rolledBack(path: String, reason: String)
+    /// The files are intact, but a recovered cluster has replaced theirs.
+    case retired(path: String, reason: String)
 
     /// Ends a read that was told not to wait for the disk. Nothing is wrong with the file.
     package static let wouldWait = StorageError.io(operation: "read without waiting", path: "", code: EAGAIN)
@@ -34,7 +36,7 @@ package enum StorageError: Error, Equatable, Sendable, CustomStringConvertible {
     package var path: String {
         switch self {
         case .io(_, let path, _), .full(let path), .locked(let path), .corrupt(let path, _, _),
-            .incompatible(let path, _), .rolledBack(let path, _):
+            .incompatible(let path, _), .rolledBack(let path, _), .retired(let path, _):
             path
         }
     }
@@ -43,7 +45,7 @@ package enum StorageError: Error, Equatable, Sendable, CustomStringConvertible {
     package var isDamage: Bool {
         switch self {
         case .corrupt, .incompatible: true
-        case .io, .full, .locked, .rolledBack: false
+        case .io, .full, .locked, .rolledBack, .retired: false
         }
     }
 
@@ -72,7 +74,8 @@ package enum StorageError: Error, Equatable, Sendable, CustomStringConvertible {
         case .full(let path): "no space left on the device of \(path)"
         case .locked(let path): "\(path) is locked by another running vikdb"
         case .corrupt(let path, let offset, let reason): "\(path) is corrupt at offset \(offset): \(reason)"
-        case .incompatible(let path, let reason), .rolledBack(let path, let reason): "\(path): \(reason)"
+        case .incompatible(let path, let reason), .rolledBack(let path, let reason), .retired(let path, let reason):
+            "\(path): \(reason)"
         }
     }
 }

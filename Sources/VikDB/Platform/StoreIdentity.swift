@@ -53,6 +53,10 @@ package final class StoreIdentity: Sendable {
             for work in Work.allCases where fileSystem.exists(directory + "/" + work.rawValue) {
                 throw .incompatible(path: directory, reason: work.advice)
             }
+            if fileSystem.exists(directory + "/" + retiredName) {
+                throw .retired(
+                    path: directory, reason: "this store is retired, since a recovered cluster has replaced its own")
+            }
             ids.append(try stored(in: directory, fileSystem))
         }
         if let id = ids[0], id == ids[1] {
@@ -105,6 +109,8 @@ package final class StoreIdentity: Sendable {
     }
 
     package static let fileName = "store-id"
+    /// Earlier builds do not start on it either.
+    package static let retiredName: String = "store-id.retired"
     package static let lockName = "lock"
     /// Files that a directory may have and still count as empty, even if it is the root of a volume.
     private static let ownNames = [fileName, fileName + ".tmp", lockName, "lost+found"]
@@ -130,7 +136,22 @@ package final class StoreIdentity: Sendable {
 
     /// Whether `directory` belongs, or once belonged, to a store.
     package static func isIn(_ directory: String, _ fileSystem: any FileSystem) -> Bool {
-        fileSystem.exists(directory + "/" + fileName)
+        [fileName, retiredName].contains { fileSystem.exists(directory + "/" + $0) }
+    }
+
+    /// Keeps nodes from ever starting on the store again.
+    package static func retire(_ directories: [String], _ fileSystem: any FileSystem) throws(StorageError) {
+        for directory in directories where fileSystem.exists(directory + "/" + fileName) {
+            try fileSystem.replaceFile(at: directory + "/" + retiredName, by: directory + "/" + fileName)
+        }
+    }
+
+    /// For tools, which also read a retired store.
+    package static func storedOrRetired(in directory: String, _ fileSystem: any FileSystem) throws(StorageError)
+        -> StoreID?
+    {
+        if let id = try stored(in: directory, fileSystem) { return id }
+        return try stored(in: directory, as: retiredName, fileSystem)
     }
 
     /// The id in a directory, or nil if there is none.

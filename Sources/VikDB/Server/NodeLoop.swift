@@ -236,6 +236,11 @@ final class NodeLoop: TransportDelegate, NIOScheduledCallbackHandler {
         schedulePump()
     }
 
+    func transportFoundSuccessor(_ reply: Hello) {
+        handle(.foundSuccessor(reply))
+        schedulePump()
+    }
+
     func storeRejection(of peer: Hello) -> String? { shell.storeRejection(of: peer) }
 
     func isOnRecord(_ peer: Hello) -> Bool { shell.core.isOnRecord(peer.store, of: peer.member) }

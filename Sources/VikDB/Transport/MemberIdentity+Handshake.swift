@@ -29,11 +29,12 @@ extension MemberIdentity {
     }
 
     /// The reply to a dialler from another cluster, which reveals only that the clusters differ. The real cluster id is
-    /// withheld, because anyone who knows it could pose as a former member.
+    /// withheld, because anyone who knows it could pose as a former member. Only a predecessor gets it, and retires.
     package func rejection(to hello: Hello, _ local: LocalHello) -> Hello {
         var system = SystemRandomNumberGenerator()
+        let shownID = local.clusterID.succeeds(hello.clusterID) ? local.clusterID : ClusterID(using: &system)
         let stranger = LocalHello(
-            clusterID: ClusterID(using: &system), state: .entries, level: local.level, highestLevel: local.highestLevel)
+            clusterID: shownID, state: .entries, level: local.level, highestLevel: local.highestLevel)
         var answer = self.answer(to: hello, stranger)
         answer.sender.store = StoreID(using: &system)
         // A founder ignores the reply unless it comes from the member that it expects at this address.
@@ -51,6 +52,17 @@ extension MemberIdentity {
         let who = "\(hello.nodeName) at \(hello.address)"
         let clusterID = local.clusterID
         let isOfOwnCluster = hello.clusterID == clusterID && clusterID != .zero
+        // Whichever member was meant, since a successor has other members at the same addresses.
+        if dialled == nil, clusterID.succeeds(hello.clusterID) {
+            return HelloRejection(
+                cause: "\(who) belongs to the cluster that this one has replaced", fault: .otherCluster,
+                isOfOtherCluster: true)
+        }
+        if dialled != nil, local.state == .entries, hello.clusterID.succeeds(clusterID) {
+            return HelloRejection(
+                cause: "\(who) belongs to the cluster that has replaced this one", fault: .otherCluster,
+                isBySuccessor: true)
+        }
         if hello.member == id {
             return HelloRejection(cause: "\(who) has this node's own member id")
         }
@@ -112,6 +124,8 @@ package struct HelloRejection {
     var fault: LinkFault = .rejected
     /// The sender belongs to another cluster. The reply says so, so that both sides log the reason.
     package var isOfOtherCluster = false
+    /// The replying node's cluster was recovered from this node's.
+    package var isBySuccessor: Bool = false
     /// The sender belongs to this cluster but is no longer a member, perhaps without knowing it. The reply says so.
     package var isOfFormerMember = false
     /// The sender has no cluster yet and would bootstrap one with the member it expects here, but this node already

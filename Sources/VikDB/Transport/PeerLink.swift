@@ -224,6 +224,7 @@ final class PeerLink: PeerConnectionOwner {
     func connection(_ connection: PeerConnection, received frame: Frame) throws(WireError) {
         let hello = try Hello(from: frame)
         if let rejection = transport.rejection(of: hello, dialled: (member, channel)) {
+            if rejection.isBySuccessor { transport.delegate.transportFoundSuccessor(hello) }
             if rejection.isByStrangers { transport.delegate.transportIsUnknown(to: hello) }
             return connection.end(CloseReason(cause: rejection.cause, fault: rejection.fault))
         }

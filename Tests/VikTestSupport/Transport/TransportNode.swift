@@ -109,6 +109,8 @@ package final class TransportNode: Sendable {
             node.seen.withLock { $0.unknownTo.append(peer) }
         }
 
+        func transportFoundSuccessor(_ reply: Hello) {}
+
         func transportIsRejected(by peer: Hello) {
             node.seen.withLock { $0.rejectedBy.append(peer) }
         }

@@ -54,7 +54,7 @@ extension RaftCore {
         resetElectionTimer()
         // Even a node that may not stand for election has lost its leader, so it may vote for another candidate.
         leader = nil
-        guard mayCampaign else { return }
+        guard mayCampaign, !abstains else { return }
         // Hold a pre-vote first, without changing the term. Otherwise a partitioned node would come back with a high
         // term and depose a leader that is still in contact with a majority.
         candidacy = Candidacy(isPreVote: true)
@@ -120,7 +120,7 @@ extension RaftCore {
         }
         let isFree = request.isPreVote ? request.term > term : vote == .none || vote == from
         let isGranted =
-            request.term >= term && isFree && mayVote
+            request.term >= term && isFree && mayVote && !abstains
             && (request.isPreVote || leader == nil)
             && log.isUpToDate(index: request.lastIndex, term: request.lastTerm)
         if isGranted && !request.isPreVote {
@@ -296,7 +296,7 @@ extension RaftCore {
     }
 
     mutating func stepTimeoutNow(from: MemberID) {
-        guard role == .follower, from == leader, mayCampaign, !isBehind else { return }
+        guard role == .follower, from == leader, mayCampaign, !abstains, !isBehind else { return }
         campaign(isTransfer: true)
     }
 }

@@ -70,6 +70,8 @@ package struct RaftCore {
     /// Whether the shell could not serve clients yet, because of a large backlog of committed entries or a job that
     /// hangs. If so, this node stands for election later than the others and declines leadership transfers.
     package var isBehind = false
+    /// While set, this node neither votes nor stands for election.
+    package var abstains: Bool = false
 
     // MARK: Output
 

@@ -95,12 +95,15 @@ package enum StoreCheck {
         _ identity: inout Findings, _ path: String, _ unlocked: Set<String>, _ fileSystem: any FileSystem
     ) -> StoreID? {
         let id = identity.attempt { () throws(StorageError) in
-            guard let id = try StoreIdentity.stored(in: path, fileSystem) else {
+            guard let id = try StoreIdentity.storedOrRetired(in: path, fileSystem) else {
                 throw .incompatible(path: path, reason: "has no store-id")
             }
             return id
         }
         if let id { identity.summary = "store \(id)" }
+        if fileSystem.exists(path + "/" + StoreIdentity.retiredName) {
+            identity.note("\(path): it is retired, so no node starts on it")
+        }
         if unlocked.contains(path) {
             identity.note(
                 "\(path): its file system has no locks. If a node is running here, stop it and check again: "

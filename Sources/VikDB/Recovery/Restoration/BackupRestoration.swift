@@ -12,6 +12,8 @@ package struct BackupRestoration {
         package var tableDirectory: String
         /// The replication address of the member; empty for a standalone node.
         package var address: String
+        /// If it is empty, the member gets its name at its first start.
+        package var nodeName: String = ""
 
         package init(logDirectory: String, tableDirectory: String, address: String = Member.loneAddress) {
             self.logDirectory = logDirectory
@@ -57,10 +59,12 @@ package struct BackupRestoration {
     ///   - time: the current time.
     ///   - floor: the new cluster's log starts above this index.
     ///   - newest: the highest index that the old cluster is known to have used, if that is beyond the backup.
+    ///   - predecessor: the cluster whose members are to retire; nil for an unrelated id.
     ///   - open: opens the backup from its beginning.
     /// - Throws: ``BackupError``. Damage is found before any directory is touched.
     package func run(
         at time: UnixTime, above floor: LogIndex = 0, after newest: LogIndex = 0,
+        succeeding predecessor: ClusterID? = nil,
         using generator: inout some RandomNumberGenerator, opening open: () throws(BackupError) -> BackupReader
     ) throws(BackupError) -> Outcome {
         var backup = try open()
@@ -77,11 +81,11 @@ package struct BackupRestoration {
                     logDirectory: place.logDirectory, tableDirectory: place.tableDirectory, fileSystem: fileSystem,
                     using: &generator)
             }
-            let clusterID = ClusterID(using: &generator)
+            let clusterID = predecessor?.successor(using: &generator) ?? ClusterID(using: &generator)
             let members = zip(stores, places).map { store, place in
                 Member(
                     id: .founder(address: place.address), store: store.id, address: place.address,
-                    nodeName: place.address == Member.loneAddress ? Member.loneName : "")
+                    nodeName: place.address == Member.loneAddress ? Member.loneName : place.nodeName)
             }
             let configuration = Configuration(clusterID: clusterID, members: members, level: former.level)
             for (number, store) in stores.enumerated() {
@@ -94,7 +98,7 @@ package struct BackupRestoration {
         }
     }
 
-    /// Fails as ``run(at:above:after:using:opening:)`` would on a directory that is in use, for callers that have much
+    /// Fails as ``run(at:above:after:succeeding:using:opening:)`` would on a directory that is in use, for callers that have much
     /// to do before it. Changes nothing.
     package func checkDirectories() throws(StorageError) {
         let directories = places.flatMap { [$0.logDirectory, $0.tableDirectory] }

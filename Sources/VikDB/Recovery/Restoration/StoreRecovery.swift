@@ -28,15 +28,37 @@ package final class StoreRecovery {
     ) throws(StorageError) -> StoreRecovery {
         let store = try UnfinishedStore.existing(
             logDirectory: logDirectory, tableDirectory: tableDirectory, fileSystem: fileSystem)
-        let recovered = try RecoveredNode.open(
-            logDirectory: logDirectory, tableDirectory: tableDirectory, fileSystem: fileSystem,
-            logOptions: logOptions, engineOptions: engineOptions)
-        guard let configuration = recovered.state.configurations.last?.configuration else {
+        guard let recovery = try open(store, fileSystem, logOptions, engineOptions) else {
             throw .incompatible(path: logDirectory, reason: "its log is empty: there is nothing to recover")
         }
+        return recovery
+    }
+
+    /// The same, but nil if the directories are missing or empty, or their log is.
+    package static func openUnlessEmpty(logDirectory: String, tableDirectory: String, fileSystem: any FileSystem)
+        throws(StorageError) -> StoreRecovery?
+    {
+        let directories = [logDirectory, tableDirectory]
+        var files: [String] = []
+        for directory in directories where fileSystem.exists(directory) {
+            files += try StoreIdentity.contents(of: directory, besides: directories, fileSystem)
+        }
+        guard !files.isEmpty else { return nil }
+        let store = try UnfinishedStore.existing(
+            logDirectory: logDirectory, tableDirectory: tableDirectory, fileSystem: fileSystem)
+        return try open(store, fileSystem, LogOptions(), EngineOptions())
+    }
+
+    private static func open(
+        _ store: UnfinishedStore, _ fileSystem: any FileSystem, _ logOptions: LogOptions, _ engineOptions: EngineOptions
+    ) throws(StorageError) -> StoreRecovery? {
+        let recovered = try RecoveredNode.open(
+            logDirectory: store.logDirectory, tableDirectory: store.tableDirectory, fileSystem: fileSystem,
+            logOptions: logOptions, engineOptions: engineOptions)
+        guard let configuration = recovered.state.configurations.last?.configuration else { return nil }
         guard let member = configuration.members.first(where: { $0.store == store.id }) else {
             throw .incompatible(
-                path: logDirectory,
+                path: store.logDirectory,
                 reason: "this store does not belong to a current member, so any of the cluster's writes may be missing")
         }
         return StoreRecovery(store, recovered, configuration, member, fileSystem, logOptions)
@@ -66,6 +88,13 @@ package final class StoreRecovery {
     /// The last entry that this store knows to be committed.
     package var committed: LogIndex { recovered.state.hardState.commit }
 
+    package var facts: RecoveryFacts.Store {
+        let termStarts = recovered.state.termRuns.map { LogPlace(term: $0.term, index: $0.firstIndex) }
+        return RecoveryFacts.Store(
+            configuration, member: member.id, last: last, committed: committed, termStarts: termStarts,
+            canStart: !store.isBegun && !store.isRetired)
+    }
+
     /// Makes this store the only member of a new cluster, with everything in its log, committed or not. Blocks until
     /// that is durable.
     ///
@@ -74,10 +103,12 @@ package final class StoreRecovery {
     /// - Parameters:
     ///   - time: the current time.
     ///   - floor: the new cluster's log starts above this index.
+    ///   - predecessor: the cluster whose members are to retire; nil for an unrelated id.
     /// - Returns: the index that the new cluster's log follows.
     /// - Throws: ``StorageError`` if an entry cannot be read or applied, or a file cannot be written.
     package func forceNewCluster(
-        at time: UnixTime, above floor: LogIndex = 0, using generator: inout some RandomNumberGenerator
+        at time: UnixTime, above floor: LogIndex = 0, succeeding predecessor: ClusterID? = nil,
+        using generator: inout some RandomNumberGenerator
     ) throws(StorageError) -> LogIndex {
         guard let index = Succession.index(after: last.index, above: floor, at: time, using: &generator) else {
             throw .incompatible(path: logDirectory, reason: "its index is too high for a new cluster")
@@ -87,8 +118,9 @@ package final class StoreRecovery {
         try applyAll()
         var own = member
         own.role = .voter
+        let clusterID = predecessor?.successor(using: &generator) ?? ClusterID(using: &generator)
         let configuration = Configuration(
-            clusterID: ClusterID(using: &generator), members: [own], level: configuration.level)
+            clusterID: clusterID, members: [own], level: configuration.level)
         let position = FlushedPosition(index: index, term: recovered.state.hardState.term)
         try Succession.begin(configuration, after: position, recovered.engine, recovered.log)
         try recovered.log.close()

@@ -100,7 +100,7 @@ package final class UnfinishedStore {
         var ids: [StoreID] = []
         var locks: [any FileLock] = []
         for directory in [logDirectory, tableDirectory] {
-            var id = try StoreIdentity.stored(in: directory, fileSystem)
+            var id = try StoreIdentity.storedOrRetired(in: directory, fileSystem)
             if id == nil { id = try StoreIdentity.stored(in: directory, as: work.rawValue, fileSystem) }
             guard let id else { throw .incompatible(path: directory, reason: "has no store") }
             ids.append(id)
@@ -120,9 +120,12 @@ package final class UnfinishedStore {
     /// Whether an earlier run of the same operation was interrupted.
     package var isBegun: Bool { directories.contains { fileSystem.exists($0 + "/" + work.rawValue) } }
 
+    var isRetired: Bool { directories.contains { fileSystem.exists($0 + "/" + StoreIdentity.retiredName) } }
+
     /// Keeps nodes from starting on an existing store.
     package func begin() throws(StorageError) {
         try rename(StoreIdentity.fileName, to: work.rawValue)
+        try rename(StoreIdentity.retiredName, to: work.rawValue)
     }
 
     /// Marks the store as complete, so that nodes may start on it.

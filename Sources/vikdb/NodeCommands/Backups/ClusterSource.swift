@@ -15,6 +15,8 @@ final class ClusterSource: ArchiveSource {
     private let backupCount: Atomic<Int> = Atomic(0)
     /// Whether the last page ended before its node's log did.
     private let isBehind: Atomic<Bool> = Atomic(false)
+    /// The cluster of the last page that was accepted.
+    private let cluster = Mutex(ClusterID.zero)
 
     /// - Parameters:
     ///   - silence: how long a node may be silent during a backup.
@@ -52,11 +54,25 @@ final class ClusterSource: ArchiveSource {
         request.readsHistory = true
         let response = try send(request, accepting: [200, 410])
         guard response.status == 200 else { return nil }
+        let result: (page: EntryRun, newest: LogIndex)
         do throws(WireError) {
             guard let newest = response.index else { throw .invalid("no Vik-Index") }
-            return (try EntryRun(from: response.body), LogIndex(rawValue: newest))
+            result = (try EntryRun(from: response.body), LogIndex(rawValue: newest))
         } catch {
             throw .cluster("a node's log cannot be read: \(error.asReasonAboutRun)")
+        }
+        try follow(result.page.clusterID)
+        return result
+    }
+
+    /// Machines that were taken for lost may still serve at some endpoints.
+    private func follow(_ next: ClusterID) throws(ArchiveError) {
+        try cluster.withLock { current throws(ArchiveError) in
+            guard !current.succeeds(next) else {
+                db.moveOn()
+                throw .cluster("a node still serves cluster \(next), which \(current) has replaced; stop that node")
+            }
+            current = next
         }
     }
 

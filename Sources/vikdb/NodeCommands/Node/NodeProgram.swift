@@ -57,7 +57,7 @@ enum NodeProgram {
                     metadata: ["wal_path": "\(settings.logDirectory)", "sstable_dir": "\(settings.tableDirectory)"])
             }
         } catch {
-            if case .storage(let failure) = error { exitIfFailed(failure) }
+            if case .storage(let failure) = error { exitIfFailed(failure, flags) }
             reject("\(error)", status: error.exitStatus)
         }
         guard let node = started else { StandardError.end(status: EXIT_SUCCESS) }
@@ -82,14 +82,14 @@ enum NodeProgram {
             return termination.membersToAsk
         }
         let isReplaced = membersToAsk != nil
-        exitIfFailed(termination.withLock { $0.failure })
+        exitIfFailed(termination.withLock { $0.failure }, flags)
         if !isReplaced {
             signals.restoreDefaults()
             logger.notice("stopping", metadata: ["signal": "\(signal)"])
         }
         manager?.end(isForGood: !isReplaced)
         let unfinished = node.stop()
-        exitIfFailed(termination.withLock { $0.failure })
+        exitIfFailed(termination.withLock { $0.failure }, flags)
         guard unfinished.isEmpty else {
             reject("stopped without waiting for \(unfinished.joined(separator: ", "))", status: EXIT_FAILURE)
         }
@@ -179,8 +179,10 @@ enum NodeProgram {
         StandardError.reject(sentence, status: status)
     }
 
-    private static func exitIfFailed(_ failure: StorageError?) {
-        if let failure { reject(failure.withRemedy, status: EXIT_FAILURE) }
+    private static func exitIfFailed(_ failure: StorageError?, _ flags: Flags) {
+        guard let failure else { return }
+        guard case .retired = failure else { reject(failure.withRemedy, status: EXIT_FAILURE) }
+        reject(Retirement.retire(flags.directories, because: failure), status: Retirement.exitStatus)
     }
 
     private static func announce(_ node: Node, _ flags: Flags, _ logger: Logger) {

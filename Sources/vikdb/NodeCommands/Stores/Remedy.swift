@@ -12,7 +12,7 @@ extension StorageError {
             "\(self). The node runs as user \(geteuid()), who must own its directories and everything in them; "
                 + "as root, chown -R them"
         // These messages need no further advice.
-        case .io, .full, .locked, .incompatible, .rolledBack: "\(self)"
+        case .io, .full, .locked, .incompatible, .rolledBack, .retired: "\(self)"
         }
     }
 }

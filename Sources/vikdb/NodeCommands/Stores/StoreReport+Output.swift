@@ -58,7 +58,7 @@ extension StoreReport {
             json.field("file", path)
             json.field("offset", offset)
         case .io(_, let path, _), .full(let path), .locked(let path), .incompatible(let path, _),
-            .rolledBack(let path, _):
+            .rolledBack(let path, _), .retired(let path, _):
             json.field("file", path)
             json.nullField("offset")
         }

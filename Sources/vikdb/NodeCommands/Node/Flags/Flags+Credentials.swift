@@ -23,6 +23,13 @@ extension Flags {
         return credentials
     }
 
+    /// For a command that speaks to the other members in the node's place.
+    func peerCredentials() throws(StartError) -> Rotating<PeerCredentials>? {
+        var credentials = LiveCredentials()
+        try addPeerCredentials(to: &credentials)
+        return credentials.peers
+    }
+
     private func addAPICertificate(to credentials: inout LiveCredentials) throws(StartError) {
         guard let tlsCertFile = main.tlsCertFile, let tlsKeyFile = main.tlsKeyFile else { return }
         let files = CredentialFiles.Certificate(

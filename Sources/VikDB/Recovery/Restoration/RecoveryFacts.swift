@@ -1,0 +1,100 @@
+import VikWire
+
+/// What `vikdb recover` knows about the copies of a cluster's data.
+package struct RecoveryFacts {
+    /// This machine's store.
+    package struct Store {
+        package let configuration: Configuration
+        package let member: MemberID
+        package let last: LogPlace
+        /// Known to be committed, or flushed.
+        package let committed: LogIndex
+        /// The first entry of each term in the log.
+        package let termStarts: [LogPlace]
+        /// False if it is retired, or its recovery was interrupted.
+        package let canStart: Bool
+
+        package init(
+            _ configuration: Configuration, member: MemberID, last: LogPlace, committed: LogIndex,
+            termStarts: [LogPlace], canStart: Bool
+        ) {
+            self.configuration = configuration
+            self.member = member
+            self.last = last
+            self.committed = committed
+            self.termStarts = termStarts
+            self.canStart = canStart
+        }
+
+        /// Whether it has this committed entry, and so all before it.
+        package func contains(_ entry: LogPlace) -> Bool {
+            if committed >= entry.index { return true }
+            return last.index >= entry.index && termStarts.last { $0.index <= entry.index }?.term == entry.term
+        }
+    }
+
+    /// The newest state of one cluster that an archive or a backup file can restore.
+    package struct Archive {
+        package let cluster: ClusterID
+        package let last: LogPlace
+        /// Nil until that state has been read, which may take long.
+        package var configuration: Configuration?
+
+        package init(cluster: ClusterID, last: LogPlace) {
+            self.cluster = cluster
+            self.last = last
+        }
+    }
+
+    /// What is at another member's address.
+    package enum Peer: Equatable, Sendable {
+        /// It is down, cut off, or waits without data, since such a node does not open its port.
+        case silent(String)
+        case empty
+        case store(LogEnd)
+        case successor
+        /// Something runs there that may have data: a node of another cluster, or one that rejects the handshake.
+        case unknown(String)
+
+        package init(_ reply: Hello, to cluster: ClusterID) {
+            if reply.clusterID.succeeds(cluster) {
+                self = .successor
+            } else if reply.state != .entries {
+                self = .empty
+            } else if reply.clusterID != cluster, reply.clusterID != .zero {
+                self = .unknown("it belongs to another cluster")
+            } else {
+                self = reply.logEnd.map(Peer.store) ?? .unknown("it is too old to say what it holds")
+            }
+        }
+    }
+
+    package let nodeName: String
+    /// Nil if it is empty.
+    package let store: Store?
+    package var archives: [Archive]
+    /// By replication address.
+    package var peers: [String: Peer] = [:]
+
+    package init(nodeName: String, store: Store?, archives: [Archive]) {
+        self.nodeName = nodeName
+        self.store = store
+        self.archives = archives
+    }
+
+    /// Without repetitions.
+    package var clusters: [ClusterID] {
+        let all = [store?.configuration.clusterID].compactMap(\.self) + archives.map(\.cluster)
+        return Set(all).sorted { $0.description < $1.description }
+    }
+
+    /// The latest generation of a cluster that any copy belongs to.
+    package func latestGeneration(of cluster: ClusterID) -> ClusterID {
+        clusters.reduce(cluster) { $1.succeeds($0) ? $1 : $0 }
+    }
+}
+
+/// A restored member has no name until its cluster has had a leader.
+extension Member {
+    package var label: String { nodeName.isEmpty ? address : nodeName }
+}

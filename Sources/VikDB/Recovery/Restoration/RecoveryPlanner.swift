@@ -1,0 +1,153 @@
+import VikWire
+
+/// Decides which copy of the data `vikdb recover` continues from, if any. It does no I/O.
+///
+/// Unknown is not empty: the operator must name each member that shows no data, and judges nothing else.
+package struct RecoveryPlanner {
+    package enum Step: Equatable {
+        /// Add the configuration of this archive to the facts, and plan again.
+        case readArchive(Int)
+        /// Add these members of this cluster to the facts, and plan again.
+        case contact([Member], ClusterID)
+        case reject(Rejection)
+        case useStore
+        case useArchive(Int)
+    }
+
+    package enum Rejection: Equatable {
+        case noCopy
+        case clusterNotChosen([ClusterID])
+        case successorResponds(String)
+        case unknownPeer(String)
+        /// Starting this node is enough.
+        case majorityExists
+        /// The stores of a majority are old copies, which would serve without what the archive has.
+        case majorityLacksArchive
+        case notAMember(String)
+        case notLost(String)
+        /// All members that show no data, of which the operator has not named each.
+        case lossNotConfirmed([String])
+        case archiveNotNamed
+        /// That member has, or may have, the newest copy.
+        case runElsewhere(String)
+    }
+
+    private let facts: RecoveryFacts
+    private let lost: [String]
+    private let isArchiveSettled: Bool
+    /// Nil if the operator must choose.
+    package let cluster: ClusterID?
+    /// This machine's, if it belongs to that cluster.
+    private let store: RecoveryFacts.Store?
+    /// The position of that cluster's newest archive, if it has entries that ``store`` lacks.
+    private let newerArchive: Int?
+
+    /// - Parameters:
+    ///   - lost: names or addresses.
+    ///   - hasNoArchive: whether the operator says so.
+    ///   - origin: the start of the id of the cluster to recover.
+    package init(_ facts: RecoveryFacts, lost: [String], hasNoArchive: Bool, origin: String?) {
+        let cluster = Self.cluster(in: facts, origin: origin)
+        let store = facts.store?.configuration.clusterID == cluster ? facts.store : nil
+        let archives = facts.archives.enumerated().filter { $1.cluster == cluster && store?.contains($1.last) != true }
+        self.facts = facts
+        self.lost = lost
+        self.cluster = cluster
+        self.store = store
+        isArchiveSettled = hasNoArchive || !facts.archives.isEmpty
+        newerArchive = archives.max { $0.element.last.index < $1.element.last.index }?.offset
+    }
+
+    /// A later generation wins unasked only with a store, since a recovery may have been abandoned.
+    private static func cluster(in facts: RecoveryFacts, origin: String?) -> ClusterID? {
+        let candidates = facts.clusters.filter { $0.description.hasPrefix(origin?.lowercased() ?? "") }
+        if candidates.count == 1 { return candidates[0] }
+        guard origin == nil, let own = facts.store?.configuration.clusterID else { return nil }
+        return candidates.allSatisfy { $0 == own || own.succeeds($0) } ? own : nil
+    }
+
+    package var nextStep: Step {
+        guard !facts.clusters.isEmpty else { return .reject(.noCopy) }
+        guard let cluster else { return .reject(.clusterNotChosen(facts.clusters)) }
+        if let newerArchive, facts.archives[newerArchive].configuration == nil { return .readArchive(newerArchive) }
+        let uncontacted = others.filter { facts.peers[$0.address] == nil }
+        guard uncontacted.isEmpty else { return .contact(uncontacted, cluster) }
+        if let rejection = objectionFromPeers ?? objectionFromMajority ?? objectionToLosses {
+            return .reject(rejection)
+        }
+        guard isArchiveSettled else { return .reject(.archiveNotNamed) }
+        if let better = betterSurvivor { return .reject(.runElsewhere(better.label)) }
+        return newerArchive.map(Step.useArchive) ?? .useStore
+    }
+
+    // MARK: Members
+
+    /// According to the newest copy that can be read here.
+    private var members: [Member] {
+        let archived = newerArchive.flatMap { facts.archives[$0].configuration }
+        return (archived ?? store?.configuration)?.members.filter { $0.address != Member.loneAddress } ?? []
+    }
+
+    /// Nil on a machine that was added later.
+    package var ownMember: Member? {
+        members.first { $0.id == store?.member } ?? members.first { $0.label == facts.nodeName }
+    }
+
+    package var others: [Member] { members.filter { $0 != ownMember } }
+
+    private var survivors: [(member: Member, end: LogEnd)] {
+        others.compactMap { if case .store(let end) = facts.peers[$0.address] { ($0, end) } else { nil } }
+    }
+
+    /// The other members that show no data.
+    package var missing: [Member] { others.filter { member in !survivors.contains { $0.member == member } } }
+
+    // MARK: Objections
+
+    private var objectionFromPeers: Rejection? {
+        if let member = others.first(where: { facts.peers[$0.address] == .successor }) {
+            return .successorResponds(member.label)
+        }
+        for member in others {
+            if case .unknown = facts.peers[member.address] { return .unknownPeer(member.label) }
+        }
+        return nil
+    }
+
+    private var objectionFromMajority: Rejection? {
+        let voters = members.count { $0.role == .voter }
+        var present = survivors.count { $0.member.role == .voter }
+        if store?.canStart == true, ownMember?.role == .voter { present += 1 }
+        let isStandalone = voters == 0 && store?.canStart == true
+        guard 2 * present > voters || isStandalone else { return nil }
+        return newerArchive == nil || betterSurvivor != nil ? .majorityExists : .majorityLacksArchive
+    }
+
+    private var objectionToLosses: Rejection? {
+        var confirmed: Set<String> = []
+        let absent = (store == nil ? [ownMember].compactMap(\.self) : []) + missing
+        for name in lost {
+            guard let member = members.first(where: { $0.nodeName == name || HostPort.areSame($0.address, name) })
+            else {
+                if name == facts.nodeName, store == nil { continue }
+                return .notAMember(name)
+            }
+            guard absent.contains(member) else { return .notLost(member.label) }
+            confirmed.insert(member.label)
+        }
+        guard confirmed.count < absent.count || (lost.isEmpty && store == nil) else { return nil }
+        return .lossNotConfirmed(absent.isEmpty ? [facts.nodeName] : absent.map(\.label).sorted())
+    }
+
+    /// A committed entry is in every log that ends later than it in the same term, and in none that ends earlier. With
+    /// a later term, only the log itself can tell.
+    private var betterSurvivor: Member? {
+        let candidates = survivors.map { (member: $0, last: LogPlace(term: $1.durableTerm, index: $1.durableIndex)) }
+        let better = candidates.filter { _, last in
+            guard let newerArchive else { return store.map { last > $0.last } ?? true }
+            let archived = facts.archives[newerArchive].last
+            return last.index >= archived.index && last.term >= archived.term
+        }
+        return better.max { $0.last < $1.last }?.member
+    }
+}

@@ -1,0 +1,96 @@
+import Glibc
+import VikPlatform
+
+/// Replaces a store with one that is built beside it. The old one is renamed, never deleted.
+///
+/// Until the new one is complete, the old one is untouched. During the swap the two directories do not match, so no
+/// node starts on them, and ``swap(keepingOldIn:)`` can be repeated.
+package struct StoreReplacement {
+    private static let stagingFolder: String = "recovering"
+
+    /// The log's, and then the tables'.
+    private let directories: [String]
+    private let fileSystem = PosixFileSystem()
+
+    package init(logDirectory: String, tableDirectory: String) {
+        directories = [logDirectory, tableDirectory].map(PosixFileSystem().canonicalPath)
+    }
+
+    package var newLogDirectory: String { Self.path(of: directories[0], in: Self.stagingFolder) }
+    package var newTableDirectory: String { Self.path(of: directories[1], in: Self.stagingFolder) }
+
+    /// Whether the new store was completed, and the old log has made way for it.
+    package var isSwapInterrupted: Bool {
+        guard StoreIdentity.isIn(newTableDirectory, fileSystem) else { return false }
+        return !fileSystem.exists(newLogDirectory) || !StoreIdentity.isIn(directories[0], fileSystem)
+    }
+
+    /// Provides empty directories for the new store, with the owners of the old ones.
+    package func prepare() throws(StorageError) {
+        try discard()
+        for (old, new) in zip(directories, [newLogDirectory, newTableDirectory]) {
+            var status = stat()
+            var parent = stat()
+            let exists = stat(old, &status) == 0 && stat(Self.parent(of: old), &parent) == 0
+            guard status.st_dev == parent.st_dev, !directories.contains(where: { $0.hasPrefix(old + "/") }) else {
+                throw .incompatible(
+                    path: old,
+                    reason: "cannot be renamed, since it is a mount point or holds the store's other directory: move "
+                        + "its files into a subdirectory, and name that in the node's settings")
+            }
+            try fileSystem.createDirectory(new)
+            if exists { lchown(new, status.st_uid, status.st_gid) }
+        }
+    }
+
+    /// Deletes a new store that has not been put in place.
+    package func discard() throws(StorageError) {
+        // This id goes first, so that a part of the store is never taken for all of it.
+        let id = newTableDirectory + "/" + StoreIdentity.fileName
+        if fileSystem.exists(id) {
+            try fileSystem.remove(id)
+            try fileSystem.syncDirectory(newTableDirectory)
+        }
+        for directory in [newTableDirectory, newLogDirectory] where fileSystem.exists(directory) {
+            for name in try fileSystem.list(directory) { try fileSystem.remove(directory + "/" + name) }
+            fileSystem.removeIfEmpty(directory)
+            fileSystem.removeIfEmpty(Self.parent(of: directory))
+        }
+    }
+
+    /// - Parameter folder: the name of a new folder beside each old directory.
+    /// - Returns: the new paths of the old directories.
+    package func swap(keepingOldIn folder: String) throws(StorageError) -> [String] {
+        var kept: [String] = []
+        for (directory, new) in zip(directories, [newLogDirectory, newTableDirectory]) where fileSystem.exists(new) {
+            if fileSystem.exists(directory) {
+                let aside = Self.path(of: directory, in: folder)
+                try fileSystem.createDirectory(Self.parent(of: aside))
+                try fileSystem.replaceFile(at: aside, by: directory)
+                kept.append(aside)
+            }
+            try fileSystem.replaceFile(at: directory, by: new)
+            fileSystem.removeIfEmpty(Self.parent(of: new))
+        }
+        return kept
+    }
+
+    /// The shell command with which an operator moves the store into such a folder.
+    package func command(movingInto folder: String) -> String {
+        let groups = Dictionary(grouping: directories) { Self.parent(of: $0) + "/" + folder }
+        let commands = groups.map { target, sources in
+            "mkdir \(target.shellQuoted) && mv " + (sources + [target]).map(\.shellQuoted).joined(separator: " ")
+        }
+        return commands.sorted().joined(separator: " && ")
+    }
+
+    /// One level deeper, where `vikdb check` does not take it for a part of the current store.
+    private static func path(of directory: String, in folder: String) -> String {
+        let parent = parent(of: directory)
+        return parent + "/" + folder + directory.dropFirst(parent.count)
+    }
+
+    private static func parent(of path: String) -> String {
+        String(path[..<(path.lastIndex(of: "/") ?? path.startIndex)])
+    }
+}

@@ -158,15 +158,17 @@ extension ProcessTests {
                 let answer = try? nodes[0].client().request("GET", "/kv/a2V0")
                 return answer?.status == 200 ? () : nil
             }
-            let rejected = try world.run("A lost majority")
+            defer { extendLifetime(world) }
+            let recover = ["recover", nodes[0].directory, "-yes-i-lose-what-others-have"]
+            let rejected = try Finished(Program.vikdb, recover)
             #expect(rejected.exit != .code(0) && rejected.errors.contains("is locked"), "\(rejected.errors)")
             nodes[0].signal(SIGTERM)
             #expect(try nodes[0].waitForExit() == .code(0))
             // The remaining nodes are still a majority.
-            let early = try world.run("A lost majority")
+            let early = try Finished(Program.vikdb, recover)
             #expect(early.exit != .code(0) && early.errors.contains("that is a majority"), "\(early.errors)")
             for node in nodes[1...] { node.kill() }
-            let run = try world.run("A lost majority")
+            let run = try Finished(Program.vikdb, recover)
             #expect(run.exit == .code(0), "\(run.errors)")
             try nodes[0].start()
             _ = try world.cluster.waitForLeader(among: [nodes[0]])

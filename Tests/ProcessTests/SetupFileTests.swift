@@ -38,7 +38,18 @@ extension ProcessTests {
                 vikdb setup install prod/node1.bundle -into node > /dev/null
                 find prod node -perm /077 | sort
                 """)
-            #expect(run.output == "node/ca.pem\nnode/data/owner\nnode/node.pem\nnode/vikdb.conf\nprod/ca.pem\n")
+            #expect(
+                run.output
+                    == "node/ca.pem\nnode/data/founders\nnode/data/owner\nnode/node.pem\nnode/vikdb.conf\nprod/ca.pem\n"
+            )
+        }
+
+        @Test func createCanBeRepeatedAfterAnInterruptionButSparesAnAuthorityWithoutAnInventory() throws {
+            let setup = try LoopbackSetup()
+            // The limit ends it at the first bundle, which is larger than the files before.
+            #expect(try setup.shell.run("ulimit -c 0 -f 1; vikdb setup create new 127.0.0.1").exit != .code(0))
+            try setup.succeed("test -e new/ca.key; vikdb setup create new 127.0.0.1; rm new/inventory.json")
+            #expect(try setup.shell.run("vikdb setup create new 127.0.0.1").errors.contains("is not empty"))
         }
 
         @Test func createNeverReplacesACluster() throws {

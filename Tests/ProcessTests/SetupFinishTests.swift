@@ -20,6 +20,26 @@ extension ProcessTests {
             #expect(anonymous.exit == .code(5), "\(anonymous.errors)")
         }
 
+        @Test func firstFinishNamesTheTokensAndKeysOfOthers() throws {
+            let setup = try LoopbackSetup(hosts: "127.0.0.1")
+            try setup.start("node1")
+            let flags = "-endpoints https://127.0.0.1:\(setup.apiPort) -tls-ca-file prod/ca.pem -timeout 60s"
+            try setup.succeed("vikdb put key value \(flags); vikdb token create early -allow admin \(flags)")
+            let run = try setup.finish()
+            #expect(run.output.contains("has keys already"))
+            #expect(run.errors.contains("vikdb token delete early") && !run.errors.contains("delete admin"))
+        }
+
+        @Test func outdatedInventoryAdoptsTheMembersThatItLacks() throws {
+            let setup = try LoopbackSetup(hosts: "127.0.0.1")
+            try setup.start("node1")
+            try setup.finish()
+            try setup.succeed("cp -a prod earlier; vikdb setup add prod 127.0.0.2")
+            try setup.start("node2")
+            try setup.finish()
+            try setup.succeed("vikdb setup finish earlier -timeout 100s; cmp {earlier,prod}/inventory.json")
+        }
+
         @Test func finishCanPresentAClientCertificate() throws {
             let setup = try LoopbackSetup(hosts: "127.0.0.1")
             try setup.succeed(

@@ -5,6 +5,7 @@ extension ProcessTests {
     /// What operators are told after lost disks, restores and recoveries.
     @Suite struct SetupRecoveryTests {
         private static let adviceForTwoLostNodes = "data of node2, node3: start those nodes with their own disks"
+        private static let useSettingsOfVersion7 = "sed -i 's/^join =/cluster =/' node1/vikdb.conf"
 
         @Test func finishRejectsAClusterThatALostDiskHasFounded() throws {
             let setup = try LoopbackSetup(hosts: "127.0.0.1")
@@ -15,12 +16,13 @@ extension ProcessTests {
             try setup.finish()
             setup.kill("node1")
             setup.kill("node2")
-            try setup.succeed("mv node1/data lost")
-            try setup.start("node1")
+            try setup.succeed("mv node1/data lost; " + Self.useSettingsOfVersion7)
+            let node = try setup.shell.start("empty", "exec vikdb -config node1/vikdb.conf")
+            defer { node.kill() }
             let before = try setup.fingerprint(of: "prod")
             let run = try setup.shell.run("vikdb setup finish prod -timeout 100s")
             #expect(run.exit == .code(1))
-            #expect(run.errors.contains("founded without node2"), "\(run.errors)")
+            #expect(run.errors.contains("founded again"), "\(run.errors)")
             #expect(try setup.fingerprint(of: "prod") == before)
         }
 
@@ -49,7 +51,10 @@ extension ProcessTests {
                 let transfer = try setup.shell.run(". prod/admin.env; vikdb transfer node4")
                 return transfer.errors.contains("node4 is the leader already") ? () : nil
             }
-            try setup.start("node1")
+            let founders = (1...3).map { "127.0.0.\($0):\(setup.replicationPort)" }.joined(separator: ",")
+            try setup.succeed("sed -i 's/^join = .*/cluster = \(founders)/' node1/vikdb.conf")
+            let node = try setup.shell.start("empty", "exec vikdb -config node1/vikdb.conf")
+            defer { node.kill() }
             try setup.finish()
             #expect(try setup.administer("get key -endpoints https://127.0.0.1:\(setup.apiPort)").hasPrefix("value"))
         }
@@ -71,7 +76,7 @@ extension ProcessTests {
             }
             try poll(for: "the same cause from status") {
                 let status = try setup.shell.run(". prod/admin.env; vikdb status")
-                return status.errors.contains("If it is node3, restart it with its restored data") ? () : nil
+                return status.errors.contains("or is node3 without data") ? () : nil
             }
             try setup.administer(String(advice.1))
             try poll(for: "an unfinished cluster") {
@@ -100,7 +105,7 @@ extension ProcessTests {
             try poll(for: "a status that does not take the restore for the newest data") {
                 let status = try setup.shell.run(". prod/admin.env; vikdb status")
                 try #require(!status.errors.contains("restored data"))
-                return status.errors.contains("A lost majority") ? () : nil
+                return status.errors.contains("docs/machines.md") ? () : nil
             }
 
             for number in 2...3 {
@@ -133,10 +138,9 @@ extension ProcessTests {
             try setup.succeed("rm -r node1 node2 node3")
             try setup.start("node1", "node2", "node3")
             #expect(try setup.succeed("cat node?/vikdb.conf | grep -c '^join = '").output == "3\n")
-            try poll(for: "the advice to restore") {
-                let run = try setup.shell.run("vikdb setup finish prod -timeout 1s")
-                return run.errors.contains("no node has the cluster's data") ? () : nil
-            }
+            try setup.succeed("test ! -e node1/data/founders")
+            let found = try setup.shell.run("vikdb setup install prod/node1.bundle -into node1 -found")
+            #expect(found.errors.contains("has run already"), "\(found.errors)")
         }
 
         @Test func reinstalledMajorityIsReportedAsMissingData() throws {
@@ -154,33 +158,6 @@ extension ProcessTests {
                 let status = try setup.shell.run(". prod/admin.env; vikdb status")
                 return status.output.contains("127.0.0.3:\(setup.replicationPort)") ? () : nil
             }
-        }
-
-        @Test func noRestoreIsAdvisedWhileAnyNodeMayHaveData() throws {
-            let setup = try LoopbackSetup()
-            func waitForAdvice(_ advice: String) throws {
-                try poll(for: advice) {
-                    let run = try setup.shell.run("vikdb setup finish prod -timeout 1s")
-                    try #require(!run.errors.contains("restore a backup"))
-                    return run.errors.contains(advice) ? () : nil
-                }
-            }
-            try setup.start("node1", "node2", "node3")
-            try setup.finish()
-            try setup.succeed("vikdb setup add prod 127.0.0.4 -replace node1")
-            for name in ["node2", "node3"] { setup.kill(name) }
-            try waitForAdvice(Self.adviceForTwoLostNodes)
-
-            try setup.succeed("rm -r node2 node3")
-            try setup.start("node2", "node3", "node4")
-            try waitForAdvice(Self.adviceForTwoLostNodes)
-            setup.kill("node1")
-            try waitForAdvice("without the data of node1, node2, node3")
-
-            setup.kill("node4")
-            try setup.succeed("rm -r node1")
-            try setup.start("node1")
-            try waitForAdvice("without the data of node1, node2, node3, node4")
         }
 
         @Test func finishKeepsWarningAboutAClusterThatHasShrunk() throws {
@@ -221,19 +198,56 @@ extension ProcessTests {
             try poll(for: "both clusters") {
                 let run = try setup.shell.run("vikdb setup finish prod -timeout 1s")
                 try #require(run.exit == .code(4), "\(run.output)")
-                return run.errors.contains("(node1) and (node2, node3) are different clusters") ? () : nil
+                return run.errors.contains("belong to different clusters") ? () : nil
             }
             #expect(try setup.fingerprint(of: "prod") == before)
         }
 
-        @Test func reinstallingAnOnlyMemberWarnsThatItIsOpen() throws {
+        @Test func reinstalledOnlyMemberWaitsAndAcceptsARestoredStore() throws {
             let setup = try LoopbackSetup(hosts: "127.0.0.1")
             try setup.start("node1")
             try setup.finish()
+            try setup.administer("put key value")
+            try setup.administer("backup backup.vik")
             setup.kill("node1")
-            try setup.succeed("rm -r node1 && vikdb setup renew prod")
-            let install = try setup.succeed("vikdb setup install prod/node1.bundle -into node1")
-            #expect(install.output.contains("open to any client"), "\(install.output)")
+            try setup.succeed("rm -r node1")
+            try setup.start("node1")
+            try poll(for: "the advice to mount its disk") {
+                try setup.shell.run("vikdb setup finish prod -timeout 1s").errors.contains("disks mounted") ? () : nil
+            }
+            setup.kill("node1")
+            try setup.succeed("rm -r node1/data; vikdb restore backup.vik -data-dir node1/data")
+            try setup.start("node1")
+            try setup.finish()
+            #expect(try setup.administer("get key").hasPrefix("value"))
+        }
+
+        @Test func founderWhoseDiskWasEmptiedBeforeTheFirstStartNeedsTheFlag() throws {
+            let setup = try LoopbackSetup(hosts: "127.0.0.1")
+            try setup.succeed("vikdb setup install prod/node1.bundle -into node1; rm -r node1/data")
+            try setup.start("node1")
+            try poll(for: "the advice") {
+                try setup.shell.run("vikdb setup finish prod -timeout 1s").errors.contains("-found") ? () : nil
+            }
+            setup.kill("node1")
+            try setup.succeed("vikdb setup install prod/node1.bundle -into node1 -found")
+            try setup.start("node1")
+            try setup.finish()
+        }
+
+        @Test func laterBundleReplacesClusterWithJoinAndKeepsOtherAddresses() throws {
+            let setup = try LoopbackSetup(hosts: "127.0.0.1")
+            try setup.start("node1")
+            try setup.finish()
+            try setup.succeed(Self.useSettingsOfVersion7 + "; sed -i '/^cluster =/s/$/,127.0.0.9:1/' node1/vikdb.conf")
+            try setup.succeed("vikdb setup add prod 127.0.0.2")
+            try setup.start("node2")
+            try setup.finish()
+            let line = "join = 127.0.0.2:\(setup.replicationPort),127.0.0.9:1\n"
+            let install = "vikdb setup install prod/node1.bundle -into node1"
+            #expect(try setup.succeed(install).output.contains(line))
+            #expect(try setup.succeed("grep -E '^(join|cluster) =' node1/vikdb.conf").output == line)
+            #expect(try !setup.succeed(install).output.contains("Changed"))
         }
     }
 }

@@ -53,7 +53,7 @@ enum Terminal {
 }
 
 /// Rows of text in aligned columns.
-struct TextTable {
+package struct TextTable {
     struct Column {
         let title: String
         /// The minimum width. It fits typical values, so that the layout stays stable.
@@ -70,16 +70,16 @@ struct TextTable {
         rows = [columns.map { Terminal.dim($0.title) }]
     }
 
-    init(_ titles: [String]) {
+    package init(_ titles: [String]) {
         self.init(titles.map { Column(title: $0) })
     }
 
     /// - Parameter row: if it has fewer cells than there are columns, its last cell spans the remaining columns.
-    mutating func append(_ row: [String]) {
+    package mutating func append(_ row: [String]) {
         rows.append(row)
     }
 
-    var text: String { lines(within: .max).joined(separator: "\n") }
+    package var text: String { lines(within: .max).joined(separator: "\n") }
 
     /// Renders the table in lines of at most `width` characters.
     func lines(within width: Int) -> [String] {

@@ -72,8 +72,7 @@ struct ArchiveLocation {
     /// Whether rclone would read the text as REMOTE:PATH, because it has a colon before any slash.
     private static func namesRemote(_ text: String) -> Bool { text.prefix { $0 != "/" }.contains(":") }
 
-    /// The catalogs of the clusters that have complete files; at least one. Call it only once, because it installs
-    /// signal handlers.
+    /// The catalogs of the clusters that have complete files; at least one. It installs signal handlers.
     func catalogs() throws(CommandFailure) -> [ArchiveCatalog] {
         if let directory, Self.isDirectory(directory) == nil {
             throw CommandFailure("\(directory): \(errorText(errno))", status: 2)

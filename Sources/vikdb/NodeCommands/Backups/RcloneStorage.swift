@@ -209,12 +209,15 @@ final class RcloneStorage: ArchiveStorage {
 
     /// Makes a signal end rclone too, and remove what it has downloaded.
     static func cleanUpAtSignals() throws(CommandFailure) {
+        guard !handlesSignals.exchange(true, ordering: .relaxed) else { return }
         try Signals.handle([SIGINT, SIGTERM, SIGHUP]) { signal in
             RcloneProcess.terminateAll()
             removeDownloads()
             Signals.die(by: signal.number)
         }
     }
+
+    private static let handlesSignals = Atomic(false)
 
     private static func removeDownloads() {
         downloadDirectory.withLock { directory in

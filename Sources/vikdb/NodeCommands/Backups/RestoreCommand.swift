@@ -79,7 +79,7 @@ struct RestoreCommand: Subcommand {
                 ) {
                     () throws(BackupError) in
                     if let state { return try state.backupReader() }
-                    return try readerOfFile()
+                    return try BackupReader(file: file)
                 }
                 StandardError.writeProgress("")
                 let version = state.map { " as of version \($0.last.index)" } ?? ""
@@ -99,16 +99,6 @@ struct RestoreCommand: Subcommand {
         }
     }
 
-    private func readerOfFile() throws(BackupError) -> BackupReader {
-        let input: InputStream
-        do throws(CommandFailure) {
-            input = try InputStream(file)
-        } catch {
-            throw .storage(.incompatible(path: file, reason: error.sentence))
-        }
-        return try BackupReader { () throws(BackupError) in try input.nextOfBackup() }
-    }
-
     /// The directories of each node of the new cluster.
     private var places: [BackupRestoration.Place] {
         guard let cluster else {
@@ -124,5 +114,17 @@ struct RestoreCommand: Subcommand {
         return BackupRestoration.Place(
             logDirectory: directory(directories.walPath), tableDirectory: directory(directories.sstableDir),
             address: address)
+    }
+}
+
+extension BackupReader {
+    init(file: String) throws(BackupError) {
+        let input: InputStream
+        do throws(CommandFailure) {
+            input = try InputStream(file)
+        } catch {
+            throw .storage(.incompatible(path: file, reason: error.sentence))
+        }
+        try self.init { () throws(BackupError) in try input.nextOfBackup() }
     }
 }

@@ -4,7 +4,7 @@ import VikClientCommands
 /// The parser keeps the last value of a flag that is given twice. That lets an alias set defaults, but must not hide
 /// that a command was meant for two things.
 enum RepeatedFlags {
-    static let repeatable: Set<String> = ["allow", "bootstrap-without"]
+    static let repeatable: Set<String> = ["allow", "archive", "bootstrap-without", "lost"]
     /// These choose the keys, or the conditions for changing them.
     private static let selectors: Set<String> = ["prefix", "key", "start", "end", "file", "if-version"]
 

@@ -1,0 +1,70 @@
+import VikClientCommands
+import VikPlatform
+import VikRecovery
+import VikWire
+
+/// The newest state of one cluster in an archive or a backup file. Its calls block.
+final class ArchivedCopy {
+    let path: String
+    private(set) var facts: RecoveryFacts.Archive
+    /// Beyond the state if files are missing.
+    let highestIndex: LogIndex
+    /// Nil for a file.
+    private var archive: ArchiveReader?
+    private var state: ReplayedState?
+
+    private init(_ path: String, _ facts: RecoveryFacts.Archive, highestIndex: LogIndex, archive: ArchiveReader?) {
+        self.path = path
+        self.facts = facts
+        self.highestIndex = highestIndex
+        self.archive = archive
+    }
+
+    /// One for each cluster there; at least one.
+    static func all(at path: String) throws(CommandFailure) -> [ArchivedCopy] {
+        guard ArchiveLocation.isArchive(path) else { return [try ofFile(path)] }
+        let location = try ArchiveLocation(path)
+        let copies = try location.catalogs().compactMap { catalog -> ArchivedCopy? in
+            guard let last = catalog.periods.last?.last else {
+                StandardError.warn("recover", "\(path) has no full backup of cluster \(catalog.cluster)")
+                return nil
+            }
+            return ArchivedCopy(
+                path, RecoveryFacts.Archive(cluster: catalog.cluster, last: last), highestIndex: catalog.lastIndex,
+                archive: location.reader(of: catalog, for: "recover"))
+        }
+        guard !copies.isEmpty else { throw CommandFailure("nothing can be restored from \(path)", status: 2) }
+        return copies
+    }
+
+    private static func ofFile(_ path: String) throws(CommandFailure) -> ArchivedCopy {
+        do throws(BackupError) {
+            let reader = try BackupReader(file: path)
+            let last = LogPlace(term: reader.offer.indexTerm, index: reader.offer.index)
+            let facts = RecoveryFacts.Archive(cluster: reader.header.clusterID, last: last)
+            return ArchivedCopy(path, facts, highestIndex: last.index, archive: nil)
+        } catch {
+            throw CommandFailure("\(error)", status: 2)
+        }
+    }
+
+    /// Reads the whole state, which verifies it and shows its members.
+    func read() throws(CommandFailure) {
+        defer { StandardError.writeProgress("") }
+        do {
+            state = try archive?.state(at: .index(facts.last.index))
+            var backup = try backupReader()
+            while try backup.next() != nil {}
+            facts.configuration = backup.configuration
+        } catch {
+            throw CommandFailure(
+                "\(path) cannot be read: \(error). To go on without a damaged file, move it away", status: 2)
+        }
+    }
+
+    /// Call ``read()`` first.
+    func backupReader() throws(BackupError) -> BackupReader {
+        if let state { return try state.backupReader() }
+        return try BackupReader(file: path)
+    }
+}

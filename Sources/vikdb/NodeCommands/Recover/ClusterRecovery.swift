@@ -1,0 +1,127 @@
+import VikClientCommands
+import VikPlatform
+import VikRecovery
+import VikWire
+
+/// Gathers the facts for a ``RecoveryPlanner``, and carries out its decision.
+struct ClusterRecovery {
+    private let target: RecoveryTarget
+    private let flags: RecoveryFlags
+    private let floor: LogIndex
+    private let confirm: () throws(CommandFailure) -> Void
+    private let replacement: StoreReplacement
+
+    init(
+        _ target: RecoveryTarget, _ flags: RecoveryFlags, above floor: LogIndex,
+        confirm: @escaping () throws(CommandFailure) -> Void
+    ) {
+        self.target = target
+        self.flags = flags
+        self.floor = floor
+        self.confirm = confirm
+        replacement = StoreReplacement(logDirectory: target.logDirectory, tableDirectory: target.tableDirectory)
+    }
+
+    /// - Throws: ``CommandFailure``, `StorageError` or `BackupError`.
+    func run() throws {
+        if replacement.isSwapInterrupted {
+            let locks = try lockDirectories()
+            defer { extendLifetime(locks) }
+            try swap()
+            return print(RecoveryReport.resumed)
+        }
+        let store = try StoreRecovery.openUnlessEmpty(
+            logDirectory: target.logDirectory, tableDirectory: target.tableDirectory, fileSystem: PosixFileSystem())
+        let locks = store == nil ? try lockDirectories() : []
+        defer { extendLifetime((store, locks)) }
+        if let store, store.isInterrupted, store.configuration.members.count == 1 {
+            try recover(store, succeeding: store.configuration.clusterID, above: floor)
+            return print(RecoveryReport.resumed)
+        }
+        try compareAndRecover(store)
+    }
+
+    private func compareAndRecover(_ store: StoreRecovery?) throws {
+        guard let nodeName = target.nodeName ?? store?.member.label else {
+            throw CommandFailure("this store is empty, so it does not say which node it is: use -config", status: 2)
+        }
+        let copies = try flags.archives.flatMap(ArchivedCopy.all)
+        var facts = RecoveryFacts(nodeName: nodeName, store: store?.facts, archives: copies.map(\.facts))
+        // Clients may have seen the versions of any copy.
+        let indexes = copies.map(\.highestIndex) + [store?.last.index ?? 0]
+        let floor = min(indexes.reduce(floor, max), Succession.maxFloor)
+        while true {
+            let planner = RecoveryPlanner(
+                facts, lost: flags.lost, hasNoArchive: flags.hasNoArchive, origin: flags.origin)
+            let report = RecoveryReport(facts: facts, planner: planner, copies: copies)
+            switch planner.nextStep {
+            case .readArchive(let position):
+                try copies[position].read()
+                facts.archives[position] = copies[position].facts
+            case .contact(let members, let cluster):
+                let peers = try target.contact(members, of: cluster, from: target.address(planner.ownMember))
+                for (member, peer) in zip(members, peers) { facts.peers[member.address] = peer }
+            case .reject(let rejection):
+                try StandardOutput.write(line: report.table)
+                // As when a successful command is repeated.
+                if rejection == .majorityExists, planner.others.isEmpty { return print(RecoveryReport.unnecessary) }
+                throw CommandFailure("nothing was changed: " + report.sentence(for: rejection))
+            case .useStore:
+                guard let store else { preconditionFailure("an empty store never wins") }
+                try StandardOutput.write(line: report.announcement(using: "its own store"))
+                try confirm()
+                try recover(store, succeeding: facts.latestGeneration(of: store.configuration.clusterID), above: floor)
+                return print(report.result)
+            case .useArchive(let position):
+                let copy = copies[position]
+                var place = BackupRestoration.Place(
+                    logDirectory: replacement.newLogDirectory, tableDirectory: replacement.newTableDirectory,
+                    address: try target.address(planner.ownMember).description)
+                place.nodeName = target.nodeName ?? planner.ownMember?.nodeName ?? ""
+                try StandardOutput.write(line: report.announcement(using: copy.path))
+                try confirm()
+                try restore(copy, at: place, succeeding: facts.latestGeneration(of: copy.facts.cluster), above: floor)
+                return print(report.result)
+            }
+        }
+    }
+
+    private func lockDirectories() throws -> [any FileLock] {
+        let fileSystem = PosixFileSystem()
+        return try [target.logDirectory, target.tableDirectory].filter(fileSystem.exists).map {
+            try fileSystem.lock($0 + "/" + StoreIdentity.lockName, create: true)
+        }
+    }
+
+    private func recover(_ store: StoreRecovery, succeeding predecessor: ClusterID, above floor: LogIndex) throws {
+        var system = SystemRandomNumberGenerator()
+        try replacement.discard()
+        _ = try store.forceNewCluster(at: WallClock.now, above: floor, succeeding: predecessor, using: &system)
+    }
+
+    private func restore(
+        _ copy: ArchivedCopy, at place: BackupRestoration.Place, succeeding predecessor: ClusterID,
+        above floor: LogIndex
+    ) throws {
+        var system = SystemRandomNumberGenerator()
+        let restoration = BackupRestoration([place], fileSystem: PosixFileSystem()) { pass, bytes in
+            StandardError.writeProgress("vikdb recover: \(pass == 0 ? "verifying" : "writing"), \(bytes >> 20) MiB")
+        }
+        do {
+            defer { StandardError.writeProgress("") }
+            try replacement.prepare()
+            _ = try restoration.run(at: WallClock.now, above: floor, succeeding: predecessor, using: &system) {
+                () throws(BackupError) in try copy.backupReader()
+            }
+        } catch {
+            try? replacement.discard()
+            throw error
+        }
+        try swap()
+    }
+
+    private func swap() throws {
+        let kept = try replacement.swap(keepingOldIn: "replaced-\(WallClock.now.seconds)")
+        if !kept.isEmpty { print(LogText.escaped("The previous store is kept in \(kept.joined(separator: " and ")).")) }
+    }
+}

@@ -1,0 +1,151 @@
+import ArgumentParser
+import Glibc
+import VikClientCommands
+import VikCommandLine
+import VikPlatform
+import VikRecovery
+import VikWire
+
+/// `vikdb recover`: lets a member continue alone after its cluster has permanently lost its majority.
+struct RecoverCommand: Subcommand {
+    static let configuration = CommandConfiguration(
+        commandName: "recover",
+        abstract: "Creates a new cluster from the newest copy after the majority is permanently lost.",
+        discussion: """
+            Stop one surviving node, or any node if none has data, and leave the others running. Then run there:
+
+              vikdb recover -archive ARCHIVE -lost node2,node3
+
+            It uses the node in /etc/vikdb, unless you give -config or a directory. It compares that node's store, the \
+            other members and the archives, and shows them in a table. It changes nothing while a majority has its \
+            data, another survivor is further ahead, or a silent or empty member is missing from -lost.
+
+            Otherwise it asks for confirmation, and makes this node the only member of a new cluster with the newest \
+            data. A store that it replaces is kept beside it. Start the node with its previous settings, and add \
+            members. Old members retire when they reach the new cluster. The command can be interrupted and repeated.
+
+            Without -lost, -archive, -no-archive and -config, it compares only the given directories of stopped \
+            members, by default ./data, and recovers a single one. No old member then retires, so keep them off.
+            """)
+
+    @Argument(
+        help: ArgumentHelp("A stopped member's data directory.", valueName: "directory"),
+        completion: .directory, transform: FlagValues.directory)
+    var directories: [String] = []
+
+    @OptionGroup var recovery: RecoveryFlags
+
+    @OptionGroup var named: StoreFlags
+
+    @OptionGroup var succession: SuccessionFlags
+
+    @Flag(name: .both("yes-i-lose-what-others-have"), help: "Skip the confirmation prompt, for use in scripts.")
+    var isConfirmed = false
+
+    private static let phrase = "lose what others have"
+
+    func validate() throws {
+        let nodeCount = directories.count + (named.store == nil ? 0 : 1) + (recovery.config == nil ? 0 : 1)
+        guard recovery.isGiven, nodeCount > 1 else { return }
+        throw ValidationError("name one node, by its directory or by -config; the others are asked over the network")
+    }
+
+    func execute() -> Int32 {
+        CommandFailure.report(as: "recover") { () throws(CommandFailure) in
+            let confirm = { () throws(CommandFailure) in try self.confirm() }
+            guard !recovery.isGiven else {
+                return try run(ClusterRecovery(target(), recovery, above: succession.floor, confirm: confirm))
+            }
+            let isGiven = named.store != nil || !directories.isEmpty
+            if !isGiven, access("./data", F_OK) != 0 {
+                throw CommandFailure(
+                    "there is no ./data. Name a directory or, for the installed node, give -archive or -no-archive",
+                    status: 2)
+            }
+            let stores = try (isGiven ? directories : ["./data"]).map(Self.store) + [named.store].compactMap { $0 }
+            try UnfencedRecovery.run(stores, above: succession.floor, confirm: confirm)
+        }
+    }
+
+    private func target() throws(CommandFailure) -> RecoveryTarget {
+        if let store = named.store { return try RecoveryTarget(store) }
+        guard let directory = directories.first else {
+            return try RecoveryTarget(config: recovery.config ?? NodeLayout.system.settings)
+        }
+        // During an interrupted swap, one of the two may be missing.
+        let usual = StoreDirectories(log: directory + "/wal", tables: directory + "/sstables")
+        let replacement = StoreReplacement(logDirectory: directory + "/wal", tableDirectory: directory + "/sstables")
+        return try RecoveryTarget(replacement.isSwapInterrupted ? usual : Self.store(in: directory))
+    }
+
+    private func run(_ recovery: ClusterRecovery) throws(CommandFailure) {
+        do {
+            try recovery.run()
+        } catch let failure as CommandFailure {
+            throw failure
+        } catch let error as StorageError where error.isDamage {
+            throw CommandFailure(
+                "\(error). If this store is of no use, move it aside, and name this node in -lost", status: 2)
+        } catch StorageError.locked(let path) {
+            throw CommandFailure("\(StorageError.locked(path: path)): stop this node first", status: 2)
+        } catch {
+            throw CommandFailure("\(error). Correct that, and run this command again")
+        }
+    }
+
+    private static func store(in directory: String) throws(CommandFailure) -> StoreDirectories {
+        var store = StoreDirectories()
+        do throws(StoreDirectoriesError) {
+            try store.add(directory, PosixFileSystem())
+        } catch {
+            throw CommandFailure("\(error)", status: 2)
+        }
+        return store
+    }
+
+    private func confirm() throws(CommandFailure) {
+        guard !isConfirmed else { return }
+        guard isatty(STDIN_FILENO) == 1 else {
+            throw CommandFailure(
+                "this cannot be undone: run it in a terminal, or with -yes-i-lose-what-others-have", status: 2)
+        }
+        print("\nIf the other members are lost for good, type \"\(Self.phrase)\": ", terminator: "")
+        fflush(nil)
+        guard readLine() == Self.phrase else { throw CommandFailure("nothing was changed", status: 2) }
+    }
+}
+
+/// The flags with which `vikdb recover` compares all copies, and retires the old members.
+struct RecoveryFlags: ParsableArguments {
+    @Option(
+        name: .both("lost"), help: .value("name,…", "The members whose data is gone for good, including emptied ones."))
+    private var lostLists: [String] = []
+
+    @Option(
+        name: .both("archive"), help: .value("path", "An archive or a backup file to compare. May be repeated."),
+        completion: .file(), transform: FlagValues.file)
+    var archives: [String] = []
+
+    @Flag(name: .both("no-archive"), help: "There is no archive or backup.")
+    var hasNoArchive: Bool = false
+
+    @Option(
+        name: .both("from"),
+        help: .value("id", "The cluster to recover, if the copies belong to several. The start of its id is enough."))
+    var origin: String?
+
+    @Option(
+        name: .both("config"),
+        help: .value("path", "The node's configuration file.", default: NodeLayout.system.settings),
+        completion: .file(), transform: FlagValues.file)
+    var config: String?
+
+    var lost: [String] { lostLists.flatMap { $0.split(separator: ",") }.map { String($0.trimmed) } }
+    var isGiven: Bool { !lostLists.isEmpty || !archives.isEmpty || hasNoArchive || config != nil }
+
+    func validate() throws {
+        if hasNoArchive, !archives.isEmpty { throw ValidationError("-archive and -no-archive contradict each other") }
+        if origin != nil, !isGiven { throw ValidationError("-from needs -archive") }
+        if archives.contains("-") { throw ValidationError("-archive is read several times: save it in a file first") }
+    }
+}

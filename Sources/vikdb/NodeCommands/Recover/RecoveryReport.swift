@@ -1,0 +1,98 @@
+import VikClientCommands
+import VikPlatform
+import VikRecovery
+import VikWire
+
+/// What `vikdb recover` prints.
+struct RecoveryReport {
+    let facts: RecoveryFacts
+    let planner: RecoveryPlanner
+    let copies: [ArchivedCopy]
+
+    private static let nextSteps: String =
+        "Start it with its previous settings. Then run vikdb setup finish, or add members with vikdb add."
+    static let resumed: String = "Finished the interrupted recovery of this node. " + nextSteps
+    static let unnecessary: String =
+        "\nThis node is the only member of its cluster, and needs no recovery. " + nextSteps
+
+    /// One row for each copy.
+    var table: String {
+        var table = TextTable(["COPY", "CLUSTER", "TERM", "VERSION", "NOTE"])
+        func append(_ row: String...) { table.append(row.map { LogText.escaped($0) }) }
+        func append(_ name: String, _ cluster: ClusterID?, _ last: LogPlace, note: String) {
+            append(name, cluster.map(Self.prefix) ?? "", "\(last.term)", "\(last.index)", note)
+        }
+        if let store = facts.store {
+            let note = store.canStart ? "this node" : "this node, retired or half recovered"
+            append(facts.nodeName, store.configuration.clusterID, store.last, note: note)
+        } else {
+            append(facts.nodeName, "this node, which is empty")
+        }
+        for member in planner.others.sorted(by: { $0.label < $1.label }) {
+            switch facts.peers[member.address] {
+            case .store(let end):
+                let last = LogPlace(term: end.durableTerm, index: end.durableIndex)
+                append(member.label, planner.cluster, last, note: "runs at \(member.address)")
+            case .silent(let cause): append(member.label, "no response at \(member.address): \(cause)")
+            case .empty: append(member.label, "runs at \(member.address), and is empty")
+            case .successor: append(member.label, "a recovered cluster runs at \(member.address)")
+            case .unknown(let cause): append(member.label, "runs at \(member.address), with unknown data: \(cause)")
+            case nil: break
+            }
+        }
+        for copy in copies {
+            let gap = copy.highestIndex > copy.facts.last.index ? "; lacks files that lead to \(copy.highestIndex)" : ""
+            append(copy.path, copy.facts.cluster, copy.facts.last, note: "archive" + gap)
+        }
+        return table.text
+    }
+
+    func announcement(using source: String) -> String {
+        """
+        \(table)
+
+        \(LogText.escaped("\(facts.nodeName) will become the only member of a new cluster, from \(source)."))
+        Writes that only the lost members have are gone. Every old member that reaches this node will retire,
+        so if they are only cut off and still serve, this stops them when the network heals.
+        """
+    }
+
+    var result: String {
+        let done = "\nRecovered \(LogText.escaped(facts.nodeName)). \(Self.nextSteps)"
+        guard !planner.others.isEmpty else { return done }
+        let machines = planner.others.map { "\($0.label) (\((try? HostPort.parse($0.address))?.host ?? ""))" }
+        return """
+            \(done)
+            Until they have rejoined, remove from your clients and the archiver: \
+            \(LogText.escaped(machines.sorted().joined(separator: ", "))).
+            """
+    }
+
+    func sentence(for rejection: RecoveryPlanner.Rejection) -> String {
+        switch rejection {
+        case .noCopy: "this node has no data. Mount its disk, run this on a node that has data, or give -archive"
+        case .clusterNotChosen(let clusters):
+            "choose the cluster to recover with -from: " + clusters.map(Self.prefix).joined(separator: " or ")
+        case .successorResponds(let name):
+            "the cluster has been recovered already, and runs at \(name). Start this node, and do what its log says"
+        case .unknownPeer(let name):
+            "\(name) runs, and may have newer data. If it needs the cluster secret, use -config. If it has the "
+                + "data that you want, run the command there. Otherwise stop it"
+        case .majorityExists: "a majority of the voters has its data. Start this node as usual"
+        case .majorityLacksArchive:
+            "a majority of the voters has data, but lacks writes that the archive has, so their stores are old copies. "
+                + "Stop the others, or if there are none move this store aside, and run this again"
+        case .notAMember(let name): "-lost names \(name), which is not a member in the table"
+        case .notLost(let name): "-lost names \(name), which has data"
+        case .lossNotConfirmed(let names):
+            "members that are silent or empty may have newer writes on their disks, so start them if you can. If those "
+                + "are gone for good, give -lost \(names.joined(separator: ",").shellQuoted)"
+        case .archiveNotNamed: "an archive may be newer. Name it with -archive, or give -no-archive"
+        case .runElsewhere(let name):
+            "\(name) is further ahead. Start this node again, stop \(name), and run this command there"
+        }
+    }
+
+    /// The random part of an id.
+    private static func prefix(of cluster: ClusterID) -> String { String(cluster.description.prefix(12)) }
+}

@@ -1,0 +1,169 @@
+import Testing
+import VikRecovery
+import VikTestSupport
+import VikWire
+
+/// An operator follows the advice of `vikdb recover` from every small state of a cluster.
+@Suite struct RecoveryPlannerTests {
+    private static let original = ClusterID(high: 0x1000_0000_0000_FFFF, low: 1)
+    private static let successor = ClusterID(high: 0x2000_0000_0000_0000, low: 1)
+    private static let unrelated = ClusterID(high: 0x3000_0000_0000_0001, low: 2)
+
+    /// Entries 1 to 10 of term 1 were acknowledged, and 11 to 20 of term 2.
+    private enum Node: CaseIterable {
+        case down, empty, behind, current, ofUnrelatedCluster, ofSuccessor
+        /// A deposed leader, whose log is the longest.
+        case diverged
+
+        var cluster: ClusterID? {
+            switch self {
+            case .down, .empty: nil
+            case .behind, .current, .diverged: original
+            case .ofUnrelatedCluster: unrelated
+            case .ofSuccessor: successor
+            }
+        }
+
+        var last: LogPlace {
+            switch self {
+            case .behind: LogPlace(term: 2, index: 12)
+            case .diverged: LogPlace(term: 1, index: 25)
+            default: LogPlace(term: 2, index: 20)
+            }
+        }
+
+        var acknowledged: LogIndex { cluster != original ? 0 : self == .diverged ? 10 : last.index }
+    }
+
+    private struct Operator {
+        var nodes: [Node]
+        let archive: LogPlace?
+        var here = 0
+        var lost: [String] = []
+        var origin: String?
+
+        private var members: [Member] {
+            nodes.indices.map {
+                Member(id: MemberID(rawValue: UInt64($0 + 1)), store: .zero, address: "h\($0):1", nodeName: "\($0)")
+            }
+        }
+
+        private var store: RecoveryFacts.Store? {
+            let node = nodes[here]
+            guard let cluster = node.cluster else { return nil }
+            let starts = [LogPlace(term: 1, index: 1), LogPlace(term: 2, index: 11)].filter {
+                $0.term <= node.last.term
+            }
+            return RecoveryFacts.Store(
+                Configuration(clusterID: cluster, members: node == .ofSuccessor ? [members[here]] : members),
+                member: members[here].id, last: node.last, committed: 8, termStarts: starts, canStart: true)
+        }
+
+        private func reply(of node: Node, to cluster: ClusterID) -> RecoveryFacts.Peer {
+            guard let own = node.cluster else { return node == .down ? .silent("") : .empty }
+            guard own == cluster else { return own.succeeds(cluster) ? .successor : .unknown("") }
+            return .store(
+                LogEnd(
+                    term: 3, durableIndex: node.last.index, durableTerm: node.last.term, commitIndex: 8, commitTerm: 1))
+        }
+
+        func runCommand() -> RecoveryPlanner.Step {
+            let archives = archive.map { [RecoveryFacts.Archive(cluster: original, last: $0)] } ?? []
+            var facts = RecoveryFacts(nodeName: "\(here)", store: store, archives: archives)
+            while true {
+                switch RecoveryPlanner(facts, lost: lost, hasNoArchive: archive == nil, origin: origin).nextStep {
+                case .readArchive(let position):
+                    facts.archives[position].configuration = Configuration(clusterID: original, members: members)
+                case .contact(let members, let cluster):
+                    for member in members {
+                        facts.peers[member.address] = reply(of: nodes[Int(member.nodeName)!], to: cluster)
+                    }
+                case let step: return step
+                }
+            }
+        }
+
+        /// - Returns: the step that leaves nothing more to try; nil if the advice leads in a circle.
+        mutating func followAdvice() -> RecoveryPlanner.Step? {
+            for _ in 0..<16 {
+                switch runCommand() {
+                case .reject(.lossNotConfirmed(let names)): lost = names
+                case .reject(.clusterNotChosen): origin = "1"
+                case .reject(.runElsewhere(let name)): move(to: Int(name)!)
+                case .reject(.unknownPeer(let name)) where nodes[Int(name)!] == .ofUnrelatedCluster:
+                    nodes[Int(name)!] = .down
+                case .reject(.unknownPeer(let name)): move(to: Int(name)!)
+                case .reject(.noCopy) where nodes.contains { $0.cluster != nil }:
+                    move(to: nodes.firstIndex { $0.cluster != nil }!)
+                case let step: return step
+                }
+            }
+            return nil
+        }
+
+        private mutating func move(to position: Int) {
+            here = position
+            lost = []
+        }
+    }
+
+    /// The command runs on the first node, which therefore is not down.
+    private static func states(of count: Int) -> [[Node]] {
+        let first = Node.allCases.filter { $0 != .down }.map { [$0] }
+        return (1..<count).reduce(first) { states, _ in states.flatMap { state in Node.allCases.map { state + [$0] } } }
+    }
+
+    private static func isRight(_ nodes: [Node], archive: LogPlace?) -> Bool {
+        var person = Operator(nodes: nodes, archive: archive)
+        let step = person.followAdvice()
+        let own = nodes[person.here]
+        let inStores = nodes.map(\.acknowledged).max()!
+        let reachable = max(inStores, archive?.index ?? 0)
+        let hasMajority = 2 * nodes.count { $0.cluster == original } > nodes.count
+        let isUnconfirmed = nodes.indices.contains { nodes[$0].cluster == nil && !person.lost.contains("\($0)") }
+        let mayRecover = !hasMajority && !nodes.contains(.ofSuccessor) && !isUnconfirmed
+        switch step {
+        case .useStore: return mayRecover && own.acknowledged == reachable
+        case .useArchive: return mayRecover && archive?.index == reachable
+        case .reject(.majorityExists):
+            return own == .ofSuccessor || reachable == 0 || (hasMajority && inStores == reachable)
+        case .reject(.majorityLacksArchive): return inStores < reachable
+        case .reject(.successorResponds): return nodes.contains(.ofSuccessor)
+        case .reject(.noCopy): return reachable == 0
+        default: return false
+        }
+    }
+
+    @Test(.needsReleaseBuild, arguments: [1, 3, 5])
+    func adviceNeverDiscardsAReachableWriteNorRecoversBesideALiveCluster(size: Int) {
+        let archives = [nil, LogPlace(term: 1, index: 5), LogPlace(term: 2, index: 15), LogPlace(term: 2, index: 20)]
+        for archive in archives {
+            let wrong = Self.states(of: size).first { !Self.isRight($0, archive: archive) }
+            #expect(wrong == nil, "with the archive at \(String(describing: archive))")
+        }
+    }
+
+    @Test(arguments: [("0", RecoveryPlanner.Rejection.notLost("0")), ("1", .notLost("1")), ("9", .notAMember("9"))])
+    func onlyMembersWithoutDataMayBeNamedAsLost(name: String, rejection: RecoveryPlanner.Rejection) {
+        let person = Operator(
+            nodes: [.current, .behind, .down, .down, .down], archive: nil, lost: ["2", "3", "4", name])
+        #expect(person.runCommand() == .reject(rejection))
+    }
+
+    @Test func laterGenerationInAnArchiveWinsOnlyIfItIsChosen() {
+        let archives = [Self.original, Self.successor].map {
+            RecoveryFacts.Archive(cluster: $0, last: Node.current.last)
+        }
+        let facts = RecoveryFacts(nodeName: "0", store: nil, archives: archives)
+        let steps = [nil, "2"].map { RecoveryPlanner(facts, lost: [], hasNoArchive: false, origin: $0).nextStep }
+        #expect(steps == [.reject(.clusterNotChosen([Self.original, Self.successor])), .readArchive(1)])
+        #expect(facts.latestGeneration(of: Self.original) == Self.successor)
+    }
+
+    @Test func clusterSucceedsOnlyEarlierGenerationsOfItsOwnLineEvenWhenTheyWrap() {
+        var random = SplitMix64(seed: 1)
+        let first = Self.original.successor(using: &random)
+        #expect(first.succeeds(Self.original) && first.successor(using: &random).succeeds(Self.original))
+        #expect(!Self.original.succeeds(first) && !first.succeeds(Self.successor) && !Self.unrelated.succeeds(first))
+    }
+}

@@ -405,6 +405,7 @@ def check(options, page, cluster):
         report(page, step, cluster)
     with Cluster(None, ["-log-level", "warning"]) as other:
         report(page, links.shows_a_broken_link, other, options.images)
+        report(page, links.judges_links_as_the_commands_do)
 
 
 def report(page, step, *arguments):

@@ -1,8 +1,38 @@
 """Checks what the page says when one direction between two nodes is broken."""
+import json
 import os
 import secrets
+from pathlib import Path
 
 from helpers import expect
+
+JUDGE = """
+    const members = arguments[0];
+    return Promise.all(['links', 'condition'].map((name) => import(`/ui/${name}.js`))).then(([links, condition]) => {
+        const present = members.filter((member) => condition.isPresent(member, { members }));
+        const names = (some) => some.map((member) => member.node_id);
+        const losses = links.smallestFatalLosses(present, members.length).map((lost) => names(lost).join(' '));
+        return [names(members.filter((member) => !present.includes(member))), losses.sort()];
+    });
+    """
+
+
+def member_in(case, number):
+    def link(sender, receiver):
+        return {"connected": [sender, receiver] not in case["broken"]}
+
+    others = [other for other in range(1, case["size"] + 1) if other != number]
+    peers = [{"member_id": other, "outgoing": link(number, other), "incoming": link(other, number)} for other in others]
+    member = {"node_id": f"n{number}", "member_id": number}
+    if number in case["reporting"]:
+        member["status"] = {"members": []} if number == case.get("joining") else {"peers": peers}
+    return member
+
+
+def judges_links_as_the_commands_do(page):
+    for case in json.loads((Path(__file__).parents[1] / "Fixtures/links.json").read_text()):
+        members = [member_in(case, number) for number in range(1, case["size"] + 1)]
+        expect([case["rule"], *page.browser.run(JUDGE, members)], [case["rule"], case["down"], case["fatal"]])
 
 
 def shows_a_broken_link(page, cluster, images):

@@ -72,6 +72,30 @@ import VikCommandLine
         }
     }
 
+    @Test func linksAreJudgedAsOnTheWebPage() throws {
+        struct Case: Decodable {
+            let rule: String
+            let size: Int
+            let broken: [[Int]]
+            let reporting: [Int]
+            let joining: Int?
+            let down: [String]
+            let fatal: [String]
+        }
+        let file = URL(filePath: #filePath).deletingLastPathComponent().appending(path: "../Fixtures/links.json")
+        for example in try JSONDecoder().decode([Case].self, from: Data(contentsOf: file)) {
+            var cluster = Cluster(size: example.size)
+            for link in example.broken { cluster.block(link[0], link[1]) }
+            if let node = example.joining {
+                cluster.fields[node] = ["members": [Int](), "member_id": NSNull(), "peers": NSNull()]
+            }
+            let map = LinkMap(try example.reporting.map(cluster.report))
+            let fatal = map.smallestFatalLosses.map { $0.map(\.label).joined(separator: " ") }
+            #expect(map.nodes.filter(map.isDown).map(\.label) == example.down, "\(example.rule)")
+            #expect(fatal.sorted() == example.fatal, "\(example.rule)")
+        }
+    }
+
     @Test(arguments: [1, 2, 3, 5]) func workingLinksAreNotMentioned(size: Int) throws {
         let map = try Cluster(size: size).map()
         #expect(map.problems == [] && map.notes == [] && map.warnings == [] && map.isComplete)

@@ -1,4 +1,4 @@
-import { isPartlyConnected } from './links.js';
+import { isAlive, isPartlyConnected } from './links.js';
 import { whole } from './words.js';
 
 const silentAfter = 3000;
@@ -52,5 +52,5 @@ export const isFull = (member) => member.metrics?.get('vikdb_disk_full') === 1;
 /** Whether a member may vote now, as far as this page can tell. */
 export function isPresent(member, view) {
     if (isLeading(member) || isPartlyConnected(member, view.members)) return true;
-    return isLeading(view.leader) ? isHeard(member) : member.status !== undefined && !member.status.stale;
+    return isLeading(view.leader) ? isHeard(member) : isAlive(member, view.members) && !member.status?.stale;
 }

@@ -1,5 +1,6 @@
 // @ts-check
-// The links between members, combined from their statuses. `vikdb status` has the same rules in LinkMap.swift.
+// The links between members, combined from their statuses. `vikdb status` has the same rules in LinkMap.swift, and
+// the same test cases.
 import { list } from './words.js';
 
 /** @typedef {{ connected: boolean, diagnosis?: string }} Link */
@@ -9,7 +10,8 @@ import { list } from './words.js';
  * @property {string} node_id
  * @property {string} [member_id]
  * @property {string} [address]
- * @property {{ stale?: boolean, peers?: Peer[] }} [status] absent if the page could not fetch it
+ * @property {{ stale?: boolean, peers?: Peer[], member_id?: string, members?: object[] }} [status]
+ *     absent if the page could not fetch it
  */
 
 /**
@@ -38,11 +40,16 @@ function link(sender, receiver) {
  */
 const isBroken = (one, other) => link(one, other)?.connected === false || link(other, one)?.connected === false;
 
+/** @param {Member} member */
+const isJoining = ({ status }) => status?.members?.length === 0 && !status.member_id;
+
 /**
+ * Whether there is a sign that the member takes part in replication.
+ *
  * @param {Member} member
  * @param {Member[]} members
  */
-const isAlive = (member, members) => member.status !== undefined
+export const isAlive = (member, members) => (member.status !== undefined && !isJoining(member))
     || members.some((other) => link(member, other)?.connected || link(other, member)?.connected);
 
 /**

@@ -23,7 +23,7 @@ groups:
           description: >-
             Start the nodes that are down: a majority of the voters must be up and able to reach each other. If all
             nodes are up, their logs say why they cannot connect. If a majority is lost for good, see
-            docs/backup-and-recovery.md, "A lost majority".
+            docs/machines.md, "A lost majority".
           runbook: 'docs/runbook.md, "Connections between nodes"'
 
       - alert: VikDBTwoLeaders
@@ -67,7 +67,7 @@ groups:
           description: >-
             Bring the missing voters back, or replace them. Do not restart other nodes meanwhile. The leader's
             /cluster/members shows who is missing.
-          runbook: 'docs/operations.md, "Day-to-day tasks"'
+          runbook: 'docs/machines.md, "Add or replace a machine"'
 
       - alert: VikDBNodeHangs
         expr: vikdb_loop_silence_seconds > 2

@@ -78,7 +78,8 @@ class Response:
         self.headers = headers
         self._body = body
         fields = decode(body)
-        self.fields = fields if isinstance(fields.get("success"), bool) else {}
+        # Only the status of the cluster has no "success".
+        self.fields = fields if isinstance(fields.get("success", fields.get("replication")), bool) else {}
 
     @property
     def code(self) -> str | None:

@@ -98,8 +98,8 @@ package struct BackupRestoration {
         }
     }
 
-    /// Fails as ``run(at:above:after:succeeding:using:opening:)`` would on a directory that is in use, for callers that have much
-    /// to do before it. Changes nothing.
+    /// Fails as ``run(at:above:after:succeeding:using:opening:)`` would on a directory that is in use, for callers
+    /// that have much to do before it. Changes nothing.
     package func checkDirectories() throws(StorageError) {
         let directories = places.flatMap { [$0.logDirectory, $0.tableDirectory] }
         let existing = directories.filter(fileSystem.exists)

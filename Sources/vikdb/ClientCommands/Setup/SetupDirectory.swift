@@ -14,7 +14,7 @@ final class SetupDirectory {
 
     static let inventoryFile: String = "inventory.json"
     private static let authorityKeyFile: String = "ca.key"
-    /// Marks a directory whose creation may be repeated. A CA without an inventory may otherwise be somebody's only one.
+    /// Marks a directory whose creation may be repeated. A CA without an inventory may otherwise be in use.
     private static let creationMarker: String = ".creating"
     static let adminTokenFile: String = "admin.token"
     static let environmentFile: String = "admin.env"

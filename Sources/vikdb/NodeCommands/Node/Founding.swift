@@ -3,6 +3,7 @@ import NIOCore
 import VikClientCommands
 import VikDB
 import VikPlatform
+import VikService
 import VikWire
 
 /// Lets a node with `-join` found a cluster, once, if `vikdb setup install` has left it a ``FoundersFile``.

@@ -1,6 +1,6 @@
 import Glibc
 import VikPlatform
-import VikRecovery
+import VikWire
 
 /// The end of a node whose cluster has been replaced by a recovered one.
 enum Retirement {

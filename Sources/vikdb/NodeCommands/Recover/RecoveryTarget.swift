@@ -4,6 +4,7 @@ import NIOPosix
 import VikClientCommands
 import VikDB
 import VikNetwork
+import VikNode
 import VikPlatform
 import VikRecovery
 import VikTransport

@@ -5,28 +5,28 @@ import VikPlatform
 ///
 /// Until the new one is complete, the old one is untouched. During the swap the two directories do not match, so no
 /// node starts on them, and ``swap(keepingOldIn:)`` can be repeated.
-package struct StoreReplacement {
+struct StoreReplacement {
     private static let stagingFolder: String = "recovering"
 
     /// The log's, and then the tables'.
     private let directories: [String]
     private let fileSystem = PosixFileSystem()
 
-    package init(logDirectory: String, tableDirectory: String) {
+    init(logDirectory: String, tableDirectory: String) {
         directories = [logDirectory, tableDirectory].map(PosixFileSystem().canonicalPath)
     }
 
-    package var newLogDirectory: String { Self.path(of: directories[0], in: Self.stagingFolder) }
-    package var newTableDirectory: String { Self.path(of: directories[1], in: Self.stagingFolder) }
+    var newLogDirectory: String { Self.path(of: directories[0], in: Self.stagingFolder) }
+    var newTableDirectory: String { Self.path(of: directories[1], in: Self.stagingFolder) }
 
     /// Whether the new store was completed, and the old log has made way for it.
-    package var isSwapInterrupted: Bool {
+    var isSwapInterrupted: Bool {
         guard StoreIdentity.isIn(newTableDirectory, fileSystem) else { return false }
         return !fileSystem.exists(newLogDirectory) || !StoreIdentity.isIn(directories[0], fileSystem)
     }
 
     /// Provides empty directories for the new store, with the owners of the old ones.
-    package func prepare() throws(StorageError) {
+    func prepare() throws(StorageError) {
         try discard()
         for (old, new) in zip(directories, [newLogDirectory, newTableDirectory]) {
             var status = stat()
@@ -44,7 +44,7 @@ package struct StoreReplacement {
     }
 
     /// Deletes a new store that has not been put in place.
-    package func discard() throws(StorageError) {
+    func discard() throws(StorageError) {
         // This id goes first, so that a part of the store is never taken for all of it.
         let id = newTableDirectory + "/" + StoreIdentity.fileName
         if fileSystem.exists(id) {
@@ -60,7 +60,7 @@ package struct StoreReplacement {
 
     /// - Parameter folder: the name of a new folder beside each old directory.
     /// - Returns: the new paths of the old directories.
-    package func swap(keepingOldIn folder: String) throws(StorageError) -> [String] {
+    func swap(keepingOldIn folder: String) throws(StorageError) -> [String] {
         var kept: [String] = []
         for (directory, new) in zip(directories, [newLogDirectory, newTableDirectory]) where fileSystem.exists(new) {
             if fileSystem.exists(directory) {
@@ -76,7 +76,7 @@ package struct StoreReplacement {
     }
 
     /// The shell command with which an operator moves the store into such a folder.
-    package func command(movingInto folder: String) -> String {
+    func command(movingInto folder: String) -> String {
         let groups = Dictionary(grouping: directories) { Self.parent(of: $0) + "/" + folder }
         let commands = groups.map { target, sources in
             "mkdir \(target.shellQuoted) && mv " + (sources + [target]).map(\.shellQuoted).joined(separator: " ")

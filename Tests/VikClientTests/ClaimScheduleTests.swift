@@ -83,6 +83,17 @@ import VikWire
         #expect(losses.isEmpty == (denial == nil))
     }
 
+    @Test(arguments: 1...50) func readOfAKeyIsAwaitedEvenBeyondItsTTL(delay: Int) {
+        let start = ContinuousClock.now
+        var schedule = ClaimSchedule<Int>(.keyChecks)
+        schedule.add(1, ttl: .seconds(5), confirmedAt: start - .seconds(1))
+        let first = schedule.advance(to: start).batches[0]
+        let steps = (1...delay).map { schedule.advance(to: start + .seconds($0)) }
+        #expect(steps.last?.batches.first?.number == first.number)
+        let isConfirmed = schedule.confirm(1, by: first, at: start + .seconds(delay))
+        #expect(isConfirmed)
+    }
+
     @Test func responseAfterTheDeadlineDoesNotReviveAClaim() {
         let start = ContinuousClock.now
         var schedule = ClaimSchedule<Int>(.renewals)

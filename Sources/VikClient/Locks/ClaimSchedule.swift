@@ -10,7 +10,7 @@ package struct ClaimSchedule<ID: Hashable & Sendable>: Sendable {
         package let sent: ContinuousClock.Instant
         /// How long its node may be silent before another is tried too.
         let silence: Duration
-        /// After this, a response is of use to none of its claims.
+        /// When its request is abandoned.
         let deadline: Instant
         fileprivate var isStalled: Bool = false
     }
@@ -33,8 +33,6 @@ package struct ClaimSchedule<ID: Hashable & Sendable>: Sendable {
         var maxBatchSize: Int
         var failures: Int = 0
         var denial: String?
-
-        var deadline: Instant { confirmedAt + ttl * ClaimPolicy.giveUp }
     }
 
     private let policy: ClaimPolicy
@@ -60,11 +58,7 @@ package struct ClaimSchedule<ID: Hashable & Sendable>: Sendable {
 
     package mutating func advance(to now: ContinuousClock.Instant) -> Step {
         var step = Step()
-        for (id, claim) in claims where claim.deadline <= now {
-            if policy.toleratesSilence, claim.denial == nil {
-                add(id, ttl: claim.ttl, confirmedAt: now)
-                continue
-            }
+        for (id, claim) in claims where isOverdue(claim, at: now) {
             step.losses[id] = policy.failure + (claim.denial.map { ": " + $0 } ?? " in time")
             remove(id)
         }
@@ -75,14 +69,14 @@ package struct ClaimSchedule<ID: Hashable & Sendable>: Sendable {
         step.batches = batches
         let dueTimes = idleClaims.values.map(\.dueAt).filter { $0 > now }
         let stallTimes = activeBatches.map { $0.sent + $0.silence }
-        step.wakeAt = (claims.values.map(\.deadline) + dueTimes + stallTimes).min()
+        step.wakeAt = (claims.values.compactMap(deadline) + dueTimes + stallTimes).min()
         return step
     }
 
     /// - Returns: whether this confirmation is the claim's newest, and has come in time.
     @discardableResult
     package mutating func confirm(_ id: ID, by batch: Batch, at now: ContinuousClock.Instant) -> Bool {
-        guard let claim = claims[id], claim.confirmedAt < batch.sent, now < claim.deadline else { return false }
+        guard let claim = claims[id], claim.confirmedAt < batch.sent, !isOverdue(claim, at: now) else { return false }
         add(id, ttl: claim.ttl, confirmedAt: batch.sent)
         return true
     }
@@ -100,6 +94,13 @@ package struct ClaimSchedule<ID: Hashable & Sendable>: Sendable {
             claims[id] = claim
         }
     }
+
+    /// Nil if it may stay unconfirmed.
+    private func deadline(of claim: State) -> Instant? {
+        policy.toleratesSilence && claim.denial == nil ? nil : claim.confirmedAt + claim.ttl * ClaimPolicy.giveUp
+    }
+
+    private func isOverdue(_ claim: State, at now: Instant) -> Bool { deadline(of: claim).map { $0 <= now } ?? false }
 
     private var activeBatches: [Batch] { batches.filter { !$0.isStalled } }
 
@@ -161,7 +162,7 @@ package struct ClaimSchedule<ID: Hashable & Sendable>: Sendable {
     private mutating func start(_ group: [ID], at now: Instant) {
         let members = group.compactMap { claims[$0] }
         let silence = members.map { $0.ttl * policy.silence }.reduce(RequestRouter.defaultMaxAttempt, min)
-        let deadline = members.map(\.deadline).reduce(now, max)
+        let deadline = members.map { self.deadline(of: $0) ?? now + ClaimPolicy.maxRequestTime }.reduce(now, max)
         batches.append(Batch(number: nextNumber, claims: group, sent: now, silence: silence, deadline: deadline))
         nextNumber += 1
     }
@@ -171,6 +172,8 @@ package struct ClaimSchedule<ID: Hashable & Sendable>: Sendable {
 package struct ClaimPolicy: Sendable {
     /// This part of its TTL after the last confirmation, a claim is lost. A running body needs time to stop.
     fileprivate static let giveUp: Double = 0.79
+    /// For claims without a deadline.
+    fileprivate static let maxRequestTime: Duration = .seconds(60)
     /// The limit for active batches, and also for stalled ones.
     package static let maxBatches: Int = 8
 

@@ -63,13 +63,23 @@ final class LeaseKeeper: Sendable {
         return try result.get()
     }
 
-    /// - Parameter time: counts only from its turn, because many bodies may end at once.
+    /// - Parameter time: starts again whenever another revocation succeeds, because many bodies may end at once.
     private func revoke(within time: Duration) async -> Bool {
-        guard (try? await pool.releases.enter(until: .now + max(timeout, time))) == true else { return false }
+        let start = Instant.now
+        var deadline: Instant { max(start, pool.facts.lastRevocation) + time }
+        do {
+            while try await !pool.releases.enter(until: deadline) {
+                guard .now < deadline else { return false }
+            }
+        } catch {
+            return false
+        }
         defer { pool.releases.leave() }
         let timeouts = AttemptTimeouts(isStrict: true, maxAttempt: Self.minRevocationTime / 4)
-        let status = try? await pool.send(.revoke(lease), in: .releases, until: .now + time, timeouts).status
-        return status == 200 || status == 404
+        let status = try? await pool.send(.revoke(lease), in: .releases, until: deadline, timeouts).status
+        guard status == 200 || status == 404 else { return false }
+        pool.facts.lastRevocation = .now
+        return true
     }
 
     /// - Returns: why the lease is lost; nil if it was still valid when the task was cancelled.

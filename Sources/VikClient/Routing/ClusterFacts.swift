@@ -7,6 +7,7 @@ final class ClusterFacts: Sendable {
     private static let historySearchInterval: Duration = .seconds(10)
 
     private let isReached = Atomic(false)
+    private let revocation = Mutex(Instant.now)
     private let balancing = Mutex<Bool?>(nil)
     private let historySearch = Mutex<(start: UInt64, expiry: Instant)>((0, .now))
 
@@ -18,6 +19,12 @@ final class ClusterFacts: Sendable {
     /// Another server's response does not count.
     func note(_ response: APIResponse) {
         if !hasBeenReached, response.body.readableBytesView.starts(with: #"{"success":"#.utf8) { markReached() }
+    }
+
+    /// When the lease of a lock or another scope was last revoked.
+    var lastRevocation: Instant {
+        get { revocation.withLock { $0 } }
+        set { revocation.withLock { $0 = newValue } }
     }
 
     /// Nil until it matters.

@@ -8,6 +8,7 @@ import socket
 import socketserver
 import subprocess
 import threading
+import time
 from collections import deque
 
 from support import PATIENCE, REPOSITORY, endpoints_from
@@ -52,6 +53,7 @@ class ConnectionBalancer(socketserver.ThreadingTCPServer):
         self.endpoints = [self.address]
         self.only = only
         self.connections = 0
+        self.delay = 0
         self._nodes = cluster.nodes
         self._generator = random.Random(1)
         threading.Thread(target=self.serve_forever, args=[0.01]).start()
@@ -72,4 +74,6 @@ class ConnectionBalancer(socketserver.ThreadingTCPServer):
                 for source in select.select(peers, [], [])[0]:
                     if not (data := source.recv(65536)):
                         return
+                    if source is client:
+                        time.sleep(self.delay)
                     peers[source].sendall(data)

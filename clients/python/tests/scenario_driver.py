@@ -63,8 +63,11 @@ class Driver:
         return len(self._locks)
 
     def release(self):
-        while self._locks:
-            self._locks.pop().release()
+        threads = [threading.Thread(target=self._locks.pop().release) for _ in range(len(self._locks))]
+        for thread in threads:
+            thread.start()
+        for thread in threads:
+            thread.join()
 
     def compute(self, prefix, count, ttl, seconds):
         """Computes under many locks at once. Returns how many were kept."""

@@ -384,11 +384,17 @@ def test_an_acquired_lock_admits_no_second_block_and_none_of_another_thread(db, 
         assert db.get(key).version == lock.fence
 
 
-async def test_a_lock_that_one_task_has_acquired_admits_no_block_of_another(async_db, key):
-    lock = await asyncio.create_task(async_db.lock(key).acquire())
+async def test_a_lock_that_a_running_task_has_acquired_admits_no_block_of_another(async_db, key):
+    lock = await async_db.lock(key).acquire()
     with pytest.raises(RuntimeError, match="already entered"):
-        await lock.__aenter__()
+        await asyncio.create_task(lock.__aenter__())
     await lock.release()
+
+
+async def test_a_block_takes_over_a_lock_from_a_task_that_has_ended(async_db, key):
+    async with await asyncio.create_task(async_db.lock(key).acquire()) as lock:
+        assert lock.held
+    assert await async_db.get(key) is None
 
 
 def test_a_block_does_not_begin_with_a_lock_that_was_lost_since_it_was_acquired(db, key):

@@ -55,6 +55,30 @@ def test_workers_that_compute_keep_their_locks(start, cluster, key):
     assert start(cluster.endpoints)("compute", key, 16, 10, 12) == "16"
 
 
+@pytest.mark.real_time
+def test_releases_wait_for_their_turn_as_long_as_others_succeed(start, cluster, db, key):
+    with ConnectionBalancer(cluster, only=cluster.leader()) as balancer:
+        client = start(balancer.endpoints, timeout=3, descriptors=128)
+        client("hold", key, 130, LONG_TTL)
+        client.wait_until_holding(130)
+        balancer.delay = 0.25
+        client("release")
+        assert count_keys(db, key) == 0
+
+
+@pytest.mark.real_time
+def test_releases_give_up_together_during_an_outage(start):
+    with Cluster(1) as cluster:
+        client = start(cluster.endpoints, descriptors=128)
+        client("hold", "lock", 130, LONG_TTL)
+        client.wait_until_holding(130)
+        cluster.nodes[0].kill()
+        began = time.monotonic()
+        client("release")
+        # In turns of eight, they would take 50 s.
+        assert time.monotonic() - began < 25
+
+
 def test_short_locks_reuse_their_connections(start, cluster, key):
     with ConnectionBalancer(cluster) as balancer:
         assert start([balancer.address])("locks", key, 200) == "ok"

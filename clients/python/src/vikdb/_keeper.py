@@ -73,10 +73,18 @@ class LeaseKeeper:
         return self.claim.time_at(GIVE_UP) - now()
 
     async def revoke(self) -> None:
-        router = self._router.without_lane().branch(timeout=REVOCATION_TIME, max_silence=REVOCATION_TIME / 4)
+        began = now()
+        contact = self._router.contact
+        turnstile = self._router.asyncio.lane(Lane.RELEASES)
+        await turnstile.enter()
         try:
-            # Its time counts only from its turn, because many blocks may end at once.
-            with await self._router.take_place(Lane.RELEASES):
+            with turnstile:
+                # The time starts again whenever another revocation succeeds, because many blocks may end at once.
+                time_left = max(began, contact.last_revocation) + REVOCATION_TIME - now()
+                if time_left <= 0:
+                    raise Unavailable("no node responded to the revocations before it")
+                router = self._router.without_lane().branch(timeout=time_left, max_silence=REVOCATION_TIME / 4)
                 await Operations(router).revoke_lease(self.id)
+                contact.last_revocation = now()
         except Error as error:
             logger.warning("could not revoke lease %d, so its keys stay until it expires: %s", self.id, error)

@@ -111,7 +111,10 @@ class Host(Generic[R]):
         is_open = recipe.is_ready and not self._is_stopping and not recipe.is_inherited
         # Another thread or task probably takes the object for a mutex, and expects to wait for it.
         is_own = self._starter == self._caller_identity()
-        if self._has_block or recipe.is_claimed and not (is_open and is_own):
+        # `asyncio.wait_for` acquires in a task of its own.
+        is_handed_over = isinstance(self._starter, asyncio.Task) and self._starter.done()
+        can_take_over = is_open and (is_own or is_handed_over)
+        if self._has_block or recipe.is_claimed and not can_take_over:
             raise RuntimeError(ALREADY_ENTERED)
         self._has_block = True
         return not recipe.is_claimed

@@ -27,6 +27,8 @@ class Contact:
     is_made: bool = False
     # Whether its only endpoint may be a load balancer; None until that matters.
     may_be_balanced: bool | None = None
+    # When the lease of a block was last revoked.
+    last_revocation: float = 0.0
 
 
 class Stream(Response):

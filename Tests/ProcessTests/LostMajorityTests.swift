@@ -33,14 +33,14 @@ extension ProcessTests {
             let again = try setup.shell.run("vikdb -config \(node)/vikdb.conf")
             #expect(again.exit == .code(78) && again.errors.contains("this store is retired"), "\(again.errors)")
             try setup.succeed("vikdb check \(node)/data")
-            try setup.succeed(String(#require(run.errors.firstMatch(of: /mkdir .*/)).output))
+            try setup.succeed(String(#require(run.errors.firstMatch(of: /sh -c .*/)).output))
             try setup.start(node)
         }
 
         @Test func newerBackupBeatsTheSurvivorAndReturningMembersRetire() throws {
             let setup = try Self.clusterWithLaggingNode()
             let command = Self.recover("node1", "-archive backup.vik -lost node2,node3")
-            try Self.expectRejection(command, saying: "a majority of the voters has its data", setup)
+            try Self.expectRejection(command, saying: "is further ahead", setup)
             setup.kill("node2")
             setup.kill("node3")
             try Self.expectRejection(Self.recover("node1", "-archive backup.vik"), saying: "-lost node2,node3", setup)
@@ -76,6 +76,21 @@ extension ProcessTests {
                 try setup.shell.run("test -e node1/data/wal/store-id.retired").exit == .code(0) ? () : nil
             }
             #expect(try setup.administer("get key").hasPrefix("new"))
+        }
+
+        @Test func membersThatAnOldBackupDoesNotListPreventTheRecovery() throws {
+            let setup = try LoopbackSetup(hosts: "127.0.0.1")
+            try setup.start("node1")
+            try setup.finish()
+            try setup.administer("backup backup.vik")
+            try setup.succeed("vikdb setup add prod 127.0.0.2; vikdb setup add prod 127.0.0.3")
+            try setup.start("node2")
+            try setup.start("node3")
+            try setup.finish()
+            setup.kill("node1")
+            try setup.succeed("rm -r node1/data/{wal,sstables}")
+            let command = Self.recover("node1", "-archive backup.vik -lost node1")
+            try Self.expectRejection(command, saying: "is further ahead", setup)
         }
 
         @Test func emptiedDisksServeNothingUntilOneIsRecoveredFromTheArchive() throws {

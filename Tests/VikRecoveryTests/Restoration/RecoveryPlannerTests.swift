@@ -41,12 +41,16 @@ import VikWire
         var here = 0
         var lost: [String] = []
         var origin: String?
+        /// The other members were added with entry 13.
+        var founders = Int.max
 
-        private var members: [Member] {
+        private var all: [Member] {
             nodes.indices.map {
                 Member(id: MemberID(rawValue: UInt64($0 + 1)), store: .zero, address: "h\($0):1", nodeName: "\($0)")
             }
         }
+
+        func members(at index: LogIndex) -> [Member] { index < 13 ? Array(all.prefix(founders)) : all }
 
         private var store: RecoveryFacts.Store? {
             let node = nodes[here]
@@ -55,8 +59,9 @@ import VikWire
                 $0.term <= node.last.term
             }
             return RecoveryFacts.Store(
-                Configuration(clusterID: cluster, members: node == .ofSuccessor ? [members[here]] : members),
-                member: members[here].id, last: node.last, committed: 8, termStarts: starts, canStart: true)
+                Configuration(
+                    clusterID: cluster, members: node == .ofSuccessor ? [all[here]] : members(at: node.acknowledged)),
+                member: all[here].id, last: node.last, committed: 8, termStarts: starts, canStart: true)
         }
 
         private func reply(of node: Node, to cluster: ClusterID) -> RecoveryFacts.Peer {
@@ -73,7 +78,12 @@ import VikWire
             while true {
                 switch RecoveryPlanner(facts, lost: lost, hasNoArchive: archive == nil, origin: origin).nextStep {
                 case .readArchive(let position):
-                    facts.archives[position].configuration = Configuration(clusterID: original, members: members)
+                    facts.archives[position].configuration = Configuration(
+                        clusterID: original, members: members(at: archive!.index))
+                case .listen:
+                    facts.diallers = nodes.indices.filter { $0 != here && nodes[$0].cluster == original }.map {
+                        all[$0]
+                    }
                 case .contact(let members, let cluster):
                     for member in members {
                         facts.peers[member.address] = reply(of: nodes[Int(member.nodeName)!], to: cluster)
@@ -141,6 +151,39 @@ import VikWire
             let wrong = Self.states(of: size).first { !Self.isRight($0, archive: archive) }
             #expect(wrong == nil, "with the archive at \(String(describing: archive))")
         }
+    }
+
+    @Test(.needsReleaseBuild, arguments: [(1, 3), (3, 5)])
+    func copyFromBeforeTheClusterGrewNeverWinsOverALaterMember(founders: Int, size: Int) {
+        let states = Self.states(of: size).filter { nodes in
+            nodes.allSatisfy { [nil, Self.original].contains($0.cluster) } && nodes.contains(.current)
+                && nodes[founders...].allSatisfy { $0 == .current || $0.cluster == nil }
+        }
+        for archive in [nil, LogPlace(term: 1, index: 5), LogPlace(term: 2, index: 12)] {
+            let wrong = states.first { nodes in
+                var person = Operator(nodes: nodes, archive: archive, founders: founders)
+                let hasMajority = 2 * nodes.count { $0.cluster != nil } > size
+                let step = person.followAdvice()
+                return step != (hasMajority ? .reject(.majorityExists) : .useStore) || nodes[person.here] != .current
+            }
+            #expect(wrong == nil, "with the archive at \(String(describing: archive))")
+        }
+    }
+
+    @Test func unlistedNodePreventsTheRecoveryOnlyIfItRuns() {
+        var archive = RecoveryFacts.Archive(cluster: Self.original, last: Node.behind.last)
+        archive.configuration = Configuration(clusterID: Self.original, members: [])
+        var facts = RecoveryFacts(nodeName: "0", store: nil, archives: [archive])
+        facts.configuredAddresses = ["h1:1"]
+        func step(_ peer: RecoveryFacts.Peer, dials: Bool) -> RecoveryPlanner.Step {
+            facts.peers["h1:1"] = peer
+            facts.diallers =
+                dials ? [Member(id: MemberID(rawValue: 2), store: .zero, address: "h1:1", nodeName: "")] : []
+            return RecoveryPlanner(facts, lost: ["0"], hasNoArchive: false, origin: nil).nextStep
+        }
+        #expect(step(.silent(""), dials: false) == .useArchive(0))
+        #expect(step(.silent(""), dials: true) == .reject(.unknownPeer("h1:1")))
+        #expect(step(.unknown(""), dials: false) == .reject(.unknownPeer("h1:1")))
     }
 
     @Test(arguments: [("0", RecoveryPlanner.Rejection.notLost("0")), ("1", .notLost("1")), ("9", .notAMember("9"))])

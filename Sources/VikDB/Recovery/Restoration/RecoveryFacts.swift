@@ -75,6 +75,10 @@ package struct RecoveryFacts {
     package var archives: [Archive]
     /// By replication address.
     package var peers: [String: Peer] = [:]
+    /// The nodes with data that dial this one, and so would retire. Nil until they have had the time to.
+    package var diallers: [Member]?
+    /// The other replication addresses in this node's settings.
+    package var configuredAddresses: [String] = []
 
     package init(nodeName: String, store: Store?, archives: [Archive]) {
         self.nodeName = nodeName

@@ -2,13 +2,16 @@ import VikWire
 
 /// Decides which copy of the data `vikdb recover` continues from, if any. It does no I/O.
 ///
-/// Unknown is not empty: the operator must name each member that shows no data, and judges nothing else.
+/// Unknown is not empty: the operator must name each member that shows no data, and judges nothing else. An old
+/// copy lacks the members that were added since, so only the newest that runs may count a majority or the losses.
 package struct RecoveryPlanner {
     package enum Step: Equatable {
         /// Add the configuration of this archive to the facts, and plan again.
         case readArchive(Int)
         /// Add these members of this cluster to the facts, and plan again.
         case contact([Member], ClusterID)
+        /// Add the diallers to the facts, and plan again.
+        case listen
         case reject(Rejection)
         case useStore
         case useArchive(Int)
@@ -70,13 +73,13 @@ package struct RecoveryPlanner {
         guard !facts.clusters.isEmpty else { return .reject(.noCopy) }
         guard let cluster else { return .reject(.clusterNotChosen(facts.clusters)) }
         if let newerArchive, facts.archives[newerArchive].configuration == nil { return .readArchive(newerArchive) }
-        let uncontacted = others.filter { facts.peers[$0.address] == nil }
+        let uncontacted = candidates.filter { facts.peers[$0.address] == nil }
         guard uncontacted.isEmpty else { return .contact(uncontacted, cluster) }
-        if let rejection = objectionFromPeers ?? objectionFromMajority ?? objectionToLosses {
-            return .reject(rejection)
-        }
-        guard isArchiveSettled else { return .reject(.archiveNotNamed) }
+        if let rejection = objectionFromPeers { return .reject(rejection) }
         if let better = betterSurvivor { return .reject(.runElsewhere(better.label)) }
+        guard facts.diallers != nil else { return .listen }
+        if let rejection = objectionFromMajority ?? objectionToLosses { return .reject(rejection) }
+        guard isArchiveSettled else { return .reject(.archiveNotNamed) }
         return newerArchive.map(Step.useArchive) ?? .useStore
     }
 
@@ -93,34 +96,67 @@ package struct RecoveryPlanner {
         members.first { $0.id == store?.member } ?? members.first { $0.label == facts.nodeName }
     }
 
-    package var others: [Member] { members.filter { $0 != ownMember } }
+    /// The other members, and unlisted nodes that run with data.
+    package var others: [Member] {
+        candidates.filter { member in
+            switch peer(member) {
+            case .silent, .empty, nil: members.contains(member)
+            case .store, .successor, .unknown: true
+            }
+        }
+    }
+
+    /// Without a store, this node may be no member, which nobody dials. So its settings count too.
+    private var candidates: [Member] {
+        let configured = (store == nil ? facts.configuredAddresses : []).map {
+            Member(id: .founder(address: $0), store: .zero, address: $0, nodeName: "")
+        }
+        var all = members
+        for node in (facts.diallers ?? []) + configured {
+            let isKnown = all.contains { HostPort.areSame($0.address, node.address) }
+            if !isKnown { all.append(node) }
+        }
+        let own = ownMember
+        return all.filter { $0 != own }
+    }
+
+    /// Nil until it has been contacted.
+    package func peer(_ member: Member) -> RecoveryFacts.Peer? {
+        guard case .silent(let cause) = facts.peers[member.address],
+            facts.diallers?.contains(where: { HostPort.areSame($0.address, member.address) }) == true
+        else { return facts.peers[member.address] }
+        return .unknown("it dials this node, but cannot be reached: \(cause)")
+    }
 
     private var survivors: [(member: Member, end: LogEnd)] {
-        others.compactMap { if case .store(let end) = facts.peers[$0.address] { ($0, end) } else { nil } }
+        others.compactMap { if case .store(let end) = peer($0) { ($0, end) } else { nil } }
     }
 
     /// The other members that show no data.
-    package var missing: [Member] { others.filter { member in !survivors.contains { $0.member == member } } }
+    private var missing: [Member] {
+        let present = survivors.map(\.member)
+        return others.filter { !present.contains($0) }
+    }
 
     // MARK: Objections
 
     private var objectionFromPeers: Rejection? {
-        if let member = others.first(where: { facts.peers[$0.address] == .successor }) {
+        if let member = others.first(where: { peer($0) == .successor }) {
             return .successorResponds(member.label)
         }
         for member in others {
-            if case .unknown = facts.peers[member.address] { return .unknownPeer(member.label) }
+            if case .unknown = peer(member) { return .unknownPeer(member.label) }
         }
         return nil
     }
 
     private var objectionFromMajority: Rejection? {
         let voters = members.count { $0.role == .voter }
-        var present = survivors.count { $0.member.role == .voter }
+        var present = survivors.count { $0.member.role == .voter && members.contains($0.member) }
         if store?.canStart == true, ownMember?.role == .voter { present += 1 }
         let isStandalone = voters == 0 && store?.canStart == true
         guard 2 * present > voters || isStandalone else { return nil }
-        return newerArchive == nil || betterSurvivor != nil ? .majorityExists : .majorityLacksArchive
+        return newerArchive == nil ? .majorityExists : .majorityLacksArchive
     }
 
     private var objectionToLosses: Rejection? {
@@ -142,8 +178,8 @@ package struct RecoveryPlanner {
     /// A committed entry is in every log that ends later than it in the same term, and in none that ends earlier. With
     /// a later term, only the log itself can tell.
     private var betterSurvivor: Member? {
-        let candidates = survivors.map { (member: $0, last: LogPlace(term: $1.durableTerm, index: $1.durableIndex)) }
-        let better = candidates.filter { _, last in
+        let ends = survivors.map { (member: $0, last: LogPlace(term: $1.durableTerm, index: $1.durableIndex)) }
+        let better = ends.filter { _, last in
             guard let newerArchive else { return store.map { last > $0.last } ?? true }
             let archived = facts.archives[newerArchive].last
             return last.index >= archived.index && last.term >= archived.term

@@ -152,7 +152,8 @@ struct SetupAddCommand: Subcommand {
                 \(instructions.installCommands(for: [node]))
                 \(instructions.finishCommand)
 
-                Then add \(node.endpoint) to your clients, the archiver and Prometheus.
+                Then add \(node.endpoint) to your clients, the archiver and Prometheus. Install the other
+                nodes' bundles again too, so that they can find the new members after losing a disk.
                 """)
             if !inventory.isSecured { print(SetupInstructions.openClusterNotice) }
             if inventory.wanted.count > 1, let warning = instructions.sizeWarning {

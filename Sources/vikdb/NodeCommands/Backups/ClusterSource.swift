@@ -70,7 +70,9 @@ final class ClusterSource: ArchiveSource {
         try cluster.withLock { current throws(ArchiveError) in
             guard !current.succeeds(next) else {
                 db.moveOn()
-                throw .cluster("a node still serves cluster \(next), which \(current) has replaced; stop that node")
+                throw .cluster(
+                    "a node still serves cluster \(next), which \(current) has replaced. Stop that node "
+                        + "or, if the recovery was reversed, restart the archiver")
             }
             current = next
         }

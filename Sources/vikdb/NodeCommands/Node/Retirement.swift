@@ -13,7 +13,7 @@ enum Retirement {
     static func retire(_ directories: DataDirectories, because cause: StorageError) -> String {
         let store = StoreReplacement(logDirectory: directories.walPath, tableDirectory: directories.sstableDir)
         let advice =
-            "The data stays, and vikdb dump reads it. To rejoin, move it aside and start the node again: "
+            "The data stays, and vikdb dump reads its files. To rejoin, move it aside and start the node again: "
             + store.command(movingInto: "retired-\(WallClock.now.seconds)")
         do {
             try StoreIdentity.retire([directories.walPath, directories.sstableDir], PosixFileSystem())

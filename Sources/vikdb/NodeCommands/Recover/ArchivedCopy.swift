@@ -9,14 +9,19 @@ final class ArchivedCopy {
     private(set) var facts: RecoveryFacts.Archive
     /// Beyond the state if files are missing.
     let highestIndex: LogIndex
+    /// Of its last write, or of the backup.
+    let time: UnixTime
     /// Nil for a file.
     private var archive: ArchiveReader?
     private var state: ReplayedState?
 
-    private init(_ path: String, _ facts: RecoveryFacts.Archive, highestIndex: LogIndex, archive: ArchiveReader?) {
+    private init(
+        _ path: String, _ facts: RecoveryFacts.Archive, highestIndex: LogIndex, time: UnixTime, archive: ArchiveReader?
+    ) {
         self.path = path
         self.facts = facts
         self.highestIndex = highestIndex
+        self.time = time
         self.archive = archive
     }
 
@@ -25,12 +30,13 @@ final class ArchivedCopy {
         guard ArchiveLocation.isArchive(path) else { return [try ofFile(path)] }
         let location = try ArchiveLocation(path)
         let copies = try location.catalogs().compactMap { catalog -> ArchivedCopy? in
-            guard let last = catalog.periods.last?.last else {
+            guard let period = catalog.periods.last else {
                 StandardError.warn("recover", "\(path) has no full backup of cluster \(catalog.cluster)")
                 return nil
             }
             return ArchivedCopy(
-                path, RecoveryFacts.Archive(cluster: catalog.cluster, last: last), highestIndex: catalog.lastIndex,
+                path, RecoveryFacts.Archive(cluster: catalog.cluster, last: period.last),
+                highestIndex: catalog.lastIndex, time: period.lastTime,
                 archive: location.reader(of: catalog, for: "recover"))
         }
         guard !copies.isEmpty else { throw CommandFailure("nothing can be restored from \(path)", status: 2) }
@@ -42,7 +48,7 @@ final class ArchivedCopy {
             let reader = try BackupReader(file: path)
             let last = LogPlace(term: reader.offer.indexTerm, index: reader.offer.index)
             let facts = RecoveryFacts.Archive(cluster: reader.header.clusterID, last: last)
-            return ArchivedCopy(path, facts, highestIndex: last.index, archive: nil)
+            return ArchivedCopy(path, facts, highestIndex: last.index, time: reader.header.time, archive: nil)
         } catch {
             throw CommandFailure("\(error)", status: 2)
         }

@@ -47,6 +47,7 @@ struct ClusterRecovery {
         }
         let copies = try flags.archives.flatMap(ArchivedCopy.all)
         var facts = RecoveryFacts(nodeName: nodeName, store: store?.facts, archives: copies.map(\.facts))
+        facts.configuredAddresses = target.configuredAddresses
         // Clients may have seen the versions of any copy.
         let indexes = copies.map(\.highestIndex) + [store?.last.index ?? 0]
         let floor = min(indexes.reduce(floor, max), Succession.maxFloor)
@@ -61,10 +62,11 @@ struct ClusterRecovery {
             case .contact(let members, let cluster):
                 let peers = try target.contact(members, of: cluster, from: target.address(planner.ownMember))
                 for (member, peer) in zip(members, peers) { facts.peers[member.address] = peer }
+            case .listen: facts.diallers = try target.diallers(of: planner.ownMember)
             case .reject(let rejection):
                 try StandardOutput.write(line: report.table)
                 // As when a successful command is repeated.
-                if rejection == .majorityExists, planner.others.isEmpty { return print(RecoveryReport.unnecessary) }
+                if rejection == .majorityExists, planner.others.isEmpty { return print(report.unnecessary) }
                 throw CommandFailure("nothing was changed: " + report.sentence(for: rejection))
             case .useStore:
                 guard let store else { preconditionFailure("an empty store never wins") }
@@ -122,6 +124,8 @@ struct ClusterRecovery {
 
     private func swap() throws {
         let kept = try replacement.swap(keepingOldIn: "replaced-\(WallClock.now.seconds)")
-        if !kept.isEmpty { print(LogText.escaped("The previous store is kept in \(kept.joined(separator: " and ")).")) }
+        if !kept.isEmpty {
+            print(LogText.escaped("The previous directories are kept as \(kept.joined(separator: " and "))."))
+        }
     }
 }

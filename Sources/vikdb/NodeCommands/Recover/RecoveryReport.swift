@@ -12,15 +12,20 @@ struct RecoveryReport {
     private static let nextSteps: String =
         "Start it with its previous settings. Then run vikdb setup finish, or add members with vikdb add."
     static let resumed: String = "Finished the interrupted recovery of this node. " + nextSteps
-    static let unnecessary: String =
-        "\nThis node is the only member of its cluster, and needs no recovery. " + nextSteps
+
+    var unnecessary: String {
+        let verdict = "\nThis node is the only member of its cluster, and needs no recovery. " + Self.nextSteps
+        guard facts.clusters.count > 1 else { return verdict }
+        return verdict + "\nTo recover another cluster in the table instead, name it with -from."
+    }
 
     /// One row for each copy.
     var table: String {
         var table = TextTable(["COPY", "CLUSTER", "TERM", "VERSION", "NOTE"])
         func append(_ row: String...) { table.append(row.map { LogText.escaped($0) }) }
         func append(_ name: String, _ cluster: ClusterID?, _ last: LogPlace, note: String) {
-            append(name, cluster.map(Self.prefix) ?? "", "\(last.term)", "\(last.index)", note)
+            let fate = cluster.flatMap(successor).map { "; replaced by \($0)" } ?? ""
+            append(name, cluster.map(Self.prefix) ?? "", "\(last.term)", "\(last.index)", note + fate)
         }
         if let store = facts.store {
             let note = store.canStart ? "this node" : "this node, retired or half recovered"
@@ -29,7 +34,7 @@ struct RecoveryReport {
             append(facts.nodeName, "this node, which is empty")
         }
         for member in planner.others.sorted(by: { $0.label < $1.label }) {
-            switch facts.peers[member.address] {
+            switch planner.peer(member) {
             case .store(let end):
                 let last = LogPlace(term: end.durableTerm, index: end.durableIndex)
                 append(member.label, planner.cluster, last, note: "runs at \(member.address)")
@@ -42,19 +47,22 @@ struct RecoveryReport {
         }
         for copy in copies {
             let gap = copy.highestIndex > copy.facts.last.index ? "; lacks files that lead to \(copy.highestIndex)" : ""
-            append(copy.path, copy.facts.cluster, copy.facts.last, note: "archive" + gap)
+            append(
+                copy.path, copy.facts.cluster, copy.facts.last,
+                note: "archive up to \(WallClock.text(of: copy.time))" + gap)
         }
         return table.text
     }
 
     func announcement(using source: String) -> String {
-        """
-        \(table)
+        let later = planner.cluster.flatMap(successor).map { "The writes of the later cluster \($0) are left out.\n" }
+        return """
+            \(table)
 
-        \(LogText.escaped("\(facts.nodeName) will become the only member of a new cluster, from \(source)."))
-        Writes that only the lost members have are gone. Every old member that reaches this node will retire,
-        so if they are only cut off and still serve, this stops them when the network heals.
-        """
+            \(later ?? "")\(LogText.escaped("\(facts.nodeName) will become the only member of a new cluster, from \(source)."))
+            Writes that only the lost members have are gone. Every old member that reaches this node will retire,
+            so if they are only cut off and still serve, this stops them when the network heals.
+            """
     }
 
     var result: String {
@@ -73,6 +81,7 @@ struct RecoveryReport {
         case .noCopy: "this node has no data. Mount its disk, run this on a node that has data, or give -archive"
         case .clusterNotChosen(let clusters):
             "choose the cluster to recover with -from: " + clusters.map(Self.prefix).joined(separator: " or ")
+                + ". Usually it is the one that no other has replaced, with the latest time"
         case .successorResponds(let name):
             "the cluster has been recovered already, and runs at \(name). Start this node, and do what its log says"
         case .unknownPeer(let name):
@@ -82,15 +91,24 @@ struct RecoveryReport {
         case .majorityLacksArchive:
             "a majority of the voters has data, but lacks writes that the archive has, so their stores are old copies. "
                 + "Stop the others, or if there are none move this store aside, and run this again"
-        case .notAMember(let name): "-lost names \(name), which is not a member in the table"
+        case .notAMember(let name):
+            "-lost names \(name), which this copy does not know. If members were added since, start those that survive, "
+                + "and name only lost members of the table"
         case .notLost(let name): "-lost names \(name), which has data"
         case .lossNotConfirmed(let names):
             "members that are silent or empty may have newer writes on their disks, so start them if you can. If those "
                 + "are gone for good, give -lost \(names.joined(separator: ",").shellQuoted)"
         case .archiveNotNamed: "an archive may be newer. Name it with -archive, or give -no-archive"
         case .runElsewhere(let name):
-            "\(name) is further ahead. Start this node again, stop \(name), and run this command there"
+            "\(name) is further ahead. Start this node again, without waiting for it (systemctl start --no-block). "
+                + "If the cluster still has no leader, stop \(name), and run this command there"
         }
+    }
+
+    /// Nil if no copy belongs to a later generation.
+    private func successor(of cluster: ClusterID) -> String? {
+        let latest = facts.latestGeneration(of: cluster)
+        return latest == cluster ? nil : Self.prefix(of: latest)
     }
 
     /// The random part of an id.

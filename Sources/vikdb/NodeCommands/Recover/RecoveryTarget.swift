@@ -48,6 +48,8 @@ struct RecoveryTarget {
 
     var nodeName: String? { flags?.main.nodeID }
 
+    var configuredAddresses: [String] { (flags?.main.join ?? flags?.main.cluster ?? []).map(\.description) }
+
     /// Where this node will listen.
     ///
     /// - Parameter recorded: what the cluster knew of it.
@@ -68,12 +70,7 @@ struct RecoveryTarget {
     func contact(_ members: [Member], of cluster: ClusterID, from address: HostPort) throws(CommandFailure)
         -> [RecoveryFacts.Peer]
     {
-        var options = TransportOptions(seed: .random(in: .min ... .max))
-        do throws(StartError) {
-            options.credentials = try flags?.peerCredentials()
-        } catch {
-            throw CommandFailure("\(error)", status: 2)
-        }
+        let options = try transportOptions()
         var system = SystemRandomNumberGenerator()
         let identity = MemberIdentity(
             id: Self.visitor, store: StoreID(using: &system), nodeName: "vikdb-recover", address: address,
@@ -90,6 +87,51 @@ struct RecoveryTarget {
             case nil: .unknown("its address is invalid")
             }
         }
+    }
+
+    /// The nodes with data that dial this one within a few seconds.
+    func diallers(of recorded: Member?) throws(CommandFailure) -> [Member] {
+        guard let address = try? address(recorded) else { return [] }
+        StandardError.writeProgress("vikdb recover: listening for other members")
+        let diallers = try listen(at: address)
+        StandardError.writeProgress("")
+        guard let diallers else {
+            StandardError.warn("recover", "cannot listen at \(address), so members that were added lately stay unseen")
+            return []
+        }
+        // With other credentials than this node's, it would never see the successor.
+        if flags == nil, let host = diallers.unidentifiedHost {
+            throw CommandFailure("\(host) dials this node, and may have newer data. To give the secret, use -config")
+        }
+        return diallers.hellos.values.filter { $0.state == .entries }.map {
+            Member(id: $0.member, store: $0.store, address: $0.address, nodeName: $0.nodeName)
+        }
+    }
+
+    private func listen(at address: HostPort) throws(CommandFailure) -> HelloCollector.Diallers? {
+        let options = try transportOptions()
+        let eventLoop = MultiThreadedEventLoopGroup.singleton.next()
+        let isLocal = SystemHosts.isBindable(address.host) == true
+        let isForwarded = !isLocal && flags?.replication.advertiseReplication != nil
+        guard isLocal || isForwarded else { return nil }
+        let port = (isForwarded ? flags?.main.replicationPort : nil) ?? address.port
+        // A machine may resolve its own name differently from the others.
+        for host in isLocal && address.isNumeric ? [address.host] : ["::", "0.0.0.0"] {
+            guard let socket = try? SocketAddress(ipAddress: host, port: port) else { continue }
+            let result = eventLoop.flatSubmit { HelloCollector.collect(at: socket, on: eventLoop, options: options) }
+            if let diallers = try? result.wait() { return diallers }
+        }
+        return nil
+    }
+
+    private func transportOptions() throws(CommandFailure) -> TransportOptions {
+        var options = TransportOptions(seed: .random(in: .min ... .max))
+        do throws(StartError) {
+            options.credentials = try flags?.peerCredentials()
+        } catch {
+            throw CommandFailure("\(error)", status: 2)
+        }
+        return options
     }
 
     private func currentAddress(of member: Member) -> HostPort? {

@@ -79,9 +79,10 @@ struct StoreReplacement {
     func command(movingInto folder: String) -> String {
         let groups = Dictionary(grouping: directories) { Self.parent(of: $0) + "/" + folder }
         let commands = groups.map { target, sources in
-            "mkdir \(target.shellQuoted) && mv " + (sources + [target]).map(\.shellQuoted).joined(separator: " ")
+            "mkdir -p \(target.shellQuoted) && mv " + (sources + [target]).map(\.shellQuoted).joined(separator: " ")
         }
-        return commands.sorted().joined(separator: " && ")
+        // One command, so that a sudo before it covers all of it.
+        return "sh -c " + commands.sorted().joined(separator: " && ").shellQuoted
     }
 
     /// One level deeper, where `vikdb check` does not take it for a part of the current store.

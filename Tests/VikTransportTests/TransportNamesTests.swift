@@ -122,6 +122,24 @@ import VikWire
         }
     }
 
+    @Test(arguments: [nil, "127.0.0.3"])
+    func peerWithAMissingOrStaleNameIsDialledWhereItProvedTheSecret(staleAddress: String?) async throws {
+        let hosts = StubHosts(["two.test": staleAddress.map { .addresses([$0]) } ?? .unknown])
+        let node = TransportNode(1)
+        let peer = TransportNode(2)
+        try await Self.running([node, peer], hosts) {
+            for each in [node, peer] {
+                try await each.start {
+                    $0.lookUp = hosts.lookUp
+                    $0.credentials = .knowing([TransportSecretTests.secret])
+                }
+            }
+            try await node.setPeers([Self.named("two.test", peer)])
+            try await peer.setPeers([node])
+            try await eventually("its links") { node.seen.withLock { $0.up.count } == 2 }
+        }
+    }
+
     @Test func reconnectingUsesTheNamesNewAddress() async throws {
         let hosts = StubHosts(["two.test": .addresses(["127.0.0.1"])])
         let node = TransportNode(1)

@@ -338,8 +338,12 @@ package final class PeerTransport {
     }
 
     /// Redials a peer without waiting for the pauses to end, because it has dialled this node and so is up.
-    func redial(to member: MemberID) {
-        links[member]?.redial()
+    ///
+    /// - Parameter source: where it has dialled from; nil unless it has proved who it is.
+    func redial(to member: MemberID, seenAt source: SocketAddress?) {
+        guard let link = links[member] else { return }
+        if let source, link.control.linkState != .up { link.peer.noteDial(from: source) }
+        link.redial()
     }
 
     func rejection(of hello: Hello, dialled: (member: MemberID, channel: PeerChannel)?) -> HelloRejection? {

@@ -91,6 +91,15 @@ package struct APIClientCredentials: Sendable {
         try secureHandlers(name: name) + [TLSAdviceHandler(advice, serverName: name)]
     }
 
+    /// Accepts any certificate. Only for a request to this machine that carries no credentials.
+    @Sendable package static func unverifiedHandlers(name: String?) throws -> [any ChannelHandler] {
+        var tls = TLSConfiguration.makeClientConfiguration()
+        tls.certificateVerification = .none
+        tls.trustRoots = .certificates([])
+        return SecureChannel.handlers(
+            try NIOSSLClientHandler(context: NIOSSLContext(configuration: tls), serverHostname: name))
+    }
+
     private func secureHandlers(name: String?) throws -> [any ChannelHandler] {
         guard let authorities else {
             return SecureChannel.handlers(try NIOSSLClientHandler(context: context, serverHostname: name))

@@ -34,6 +34,8 @@ extension ProcessTests {
                 try Finished.wait(for: warning, from: ["health"], at: first).exit == .code(0) ? () : nil
             }
             #expect(try Finished.wait(for: warning, from: ["health", "-links"], at: first).exit == .code(4))
+            #expect(try Finished(["health", "-can-stop"], at: first).exit == .code(4))
+            #expect(try Finished(["health", "-can-stop", "-timeout", "50s"], at: [cluster.nodes[1]]).exit == .code(0))
         }
 
         @Test func statusStopsWaitingForAFrozenEndpointAndNamesIt() throws {

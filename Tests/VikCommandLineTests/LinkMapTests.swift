@@ -294,4 +294,25 @@ import VikCommandLine
         cluster.fields = [1: ["warnings": ["CA"]], 3: ["warnings": ["certificate", "CA"]]]
         #expect(try cluster.map().warnings == ["n1 and n3: CA", "n3: certificate"])
     }
+
+    @Test(arguments: 0..<64) func oneOfThreeIsNeededUnlessTheOthersAreLinkedOrNobodyIs(brokenLinks: Int) throws {
+        var cluster = Cluster()
+        for (bit, link) in [(2, 3), (3, 2), (1, 2), (2, 1), (1, 3), (3, 1)].enumerated()
+        where brokenLinks & 1 << bit != 0 {
+            cluster.block(link.0, link.1)
+        }
+        let areOthersLinked = brokenLinks & 0b11 == 0
+        let hasPartner = brokenLinks & 0b1100 == 0 || brokenLinks & 0b110000 == 0
+        #expect(try cluster.map().isNeeded("n1") == (hasPartner && !areOthersLinked))
+    }
+
+    @Test func votersThatAreDownSilentOrInTroubleReplaceNobody() throws {
+        var cluster = Cluster(size: 5)
+        cluster.isolate(5, "refused")
+        #expect(try !cluster.map(from: 1, 2, 3, 4).isNeeded("n1"))
+        #expect(try cluster.map(from: 1, 2, 3).isNeeded("n1"))
+        cluster.fields[4] = ["trouble": "the disk is full"]
+        #expect(try cluster.map(from: 1, 2, 3, 4).isNeeded("n1"))
+        #expect(try !cluster.map(from: 1, 2, 3, 4).isNeeded("n4"))
+    }
 }

@@ -28,7 +28,7 @@ extension LinkMap {
     }
 
     /// Why a node's links are missing from the map, unless a broken link explains that.
-    private func silence(of node: Node) -> String? {
+    func silence(of node: Node) -> String? {
         if let report = node.report {
             return report.currentPeers == nil ? report.trouble.map { "\(node.label): \($0)" } : nil
         }
@@ -76,7 +76,6 @@ extension LinkMap {
 
     /// Nil if the cluster can lose as many voters as with all links up.
     private var consequence: String? {
-        let voterCount = nodes.count(where: \.isVoter)
         guard voterCount > 0 else { return nil }
         let losses = smallestFatalLosses
         let spare = losses[0].count - 1

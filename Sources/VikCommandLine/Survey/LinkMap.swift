@@ -101,6 +101,20 @@ package struct LinkMap: Sendable {
     /// Whether there is no sign that the node takes part in replication.
     package func isDown(_ node: Node) -> Bool { (node.report == nil || node.isJoining) && isIsolated(node) }
 
+    /// Whether stopping this node may leave a working cluster without a leader. Only voters that report no trouble
+    /// can take its place.
+    package func isNeeded(_ name: String) -> Bool {
+        let voters = nodes.filter(\.isVoter)
+        func canElect(_ live: [Node]) -> Bool {
+            live.contains { candidate in live.count { !isBroken(between: candidate, and: $0) } > voters.count / 2 }
+        }
+        let live = voters.filter { !isDown($0) }
+        guard live.contains(where: { $0.name == name }), canElect(live) else { return false }
+        return !canElect(live.filter { $0.name != name && silence(of: $0) == nil && $0.report?.trouble == nil })
+    }
+
+    package var voterCount: Int { nodes.count(where: \.isVoter) }
+
     /// The smallest sets of voters whose loss would leave no candidate that can exchange messages with a majority. If
     /// there is none already, that is the empty set. Unknown links count as working.
     package var smallestFatalLosses: [[Node]] {

@@ -1,4 +1,5 @@
 import ArgumentParser
+import Glibc
 import NIOCore
 import VikClient
 import VikCommandLine
@@ -20,6 +21,11 @@ struct HealthCommand: RemoteCommand {
         name: .both("links"),
         help: "Also fail unless all members can reach each other. Use it before restarting the next node.")
     var requiresLinks: Bool = false
+
+    @Flag(
+        name: .both("can-stop"),
+        help: "Check only that the other members can do without the one node in -endpoints. For shutdown scripts.")
+    var checksStop: Bool = false
 
     @OptionGroup var cluster: ClusterFlags
 
@@ -43,8 +49,13 @@ struct HealthCommand: RemoteCommand {
         let tokenMode: String?
     }
 
+    func validate() throws {
+        if checksStop, requiresLinks { throw ValidationError("give either -links or -can-stop") }
+    }
+
     func run(_ db: VikClient) async throws {
         let deadline = ContinuousClock.now + (cluster.timeout ?? .zero)
+        if checksStop { return try await requireMajorityOfOthers(db, until: deadline) }
         var areAllReady = true
         var surveyable: [APITarget] = []
         for (target, node) in try cluster.clientOfEach() {
@@ -80,6 +91,27 @@ struct HealthCommand: RemoteCommand {
         guard !survey.problems.isEmpty else { return }
         throw CommandFailure(
             "", status: survey.failure?.isDenial == true ? ClusterStatus.rejected : ClusterStatus.unavailable)
+    }
+
+    private func requireMajorityOfOthers(_ db: VikClient, until deadline: ContinuousClock.Instant) async throws {
+        guard db.endpoints.count == 1 else {
+            throw CommandFailure("-can-stop needs exactly one node in -endpoints", status: EX_USAGE)
+        }
+        func obstacle(_ survey: ClusterSurvey) -> String? {
+            guard let name = survey.reports.first?.nodeId, survey.links.isNeeded(name) else { return nil }
+            return (["the others have no majority without \(name)."] + survey.problems).joined(separator: " ")
+        }
+        let survey = try await Self.poll(every: Self.linkInterval, until: deadline) {
+            await ClusterSurvey.take(db)
+        } obstacle: {
+            // With fewer voters, no wait can help.
+            $0.links.voterCount >= 3 ? obstacle($0) : nil
+        }
+        if let failure = survey.failure { throw failure }
+        if let reason = survey.reports[0].replication ? obstacle(survey) : "this node is standalone" {
+            throw CommandFailure(reason, status: ClusterStatus.unavailable)
+        }
+        try StandardOutput.write(line: "\(db.endpoints[0]) can stop")
     }
 
     /// Repeats `check` until nothing is worth waiting for or the deadline has passed, and returns the last result.

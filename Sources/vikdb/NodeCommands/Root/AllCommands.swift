@@ -34,7 +34,7 @@ package struct AllCommands: ParsableCommand {
             vikdb backup and the commands that work on files have their own exit statuses; see their help. Put -- \
             before an argument that starts with a dash but is not a flag.
             """,
-        subcommands: [Flags.self],
+        subcommands: [Flags.self, ProbeCommand.self],
         groupedSubcommands: [
             ClientCommands.keys,
             ClientCommands.history,

@@ -71,6 +71,7 @@ extension ProcessTests {
             try poll(for: "the recovery") {
                 try setup.shell.run(Self.recover("node2", flags)).output.contains("from its own store") ? () : nil
             }
+            #expect(try setup.succeed(Self.recover("node2", flags)).output.contains("needs no recovery"))
             try setup.start("node2")
             try poll(for: "the retirement of the running survivor") {
                 try setup.shell.run("test -e node1/data/wal/store-id.retired").exit == .code(0) ? () : nil

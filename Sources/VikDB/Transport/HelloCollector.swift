@@ -18,8 +18,9 @@ package final class HelloCollector: PeerConnectionOwner {
         self.eventLoop = eventLoop
     }
 
-    /// Listens for as long as a member may pause between two dials.
-    package static func collect(at address: SocketAddress, on eventLoop: any EventLoop, options: TransportOptions)
+    package static func collect(
+        at address: SocketAddress, for time: TimeAmount, on eventLoop: any EventLoop, options: TransportOptions
+    )
         -> EventLoopFuture<Diallers>
     {
         let collector = NIOLoopBound(HelloCollector(on: eventLoop), eventLoop: eventLoop)
@@ -33,7 +34,7 @@ package final class HelloCollector: PeerConnectionOwner {
                 }
             }
         return bootstrap.bind(to: address).flatMap { server in
-            eventLoop.scheduleTask(in: options.maxRetryDelay + options.lookUpTimeout) { server.close(promise: nil) }
+            eventLoop.scheduleTask(in: time) { server.close(promise: nil) }
             return server.closeFuture.map { collector.value.diallers }
         }
     }

@@ -81,9 +81,8 @@ import VikWire
                     facts.archives[position].configuration = Configuration(
                         clusterID: original, members: members(at: archive!.index))
                 case .listen:
-                    facts.diallers = nodes.indices.filter { $0 != here && nodes[$0].cluster == original }.map {
-                        all[$0]
-                    }
+                    let running = nodes.indices.filter { $0 != here && nodes[$0].cluster == original }
+                    facts.diallers = running.map { .init(all[$0], cluster: original) }
                 case .contact(let members, let cluster):
                     for member in members {
                         facts.peers[member.address] = reply(of: nodes[Int(member.nodeName)!], to: cluster)
@@ -170,20 +169,40 @@ import VikWire
         }
     }
 
-    @Test func unlistedNodePreventsTheRecoveryOnlyIfItRuns() {
+    enum Listing: CaseIterable { case asMember, asReplacedMember, inSettings, nowhere }
+    enum Remote: CaseIterable { case down, empty, ahead, aheadButUnreachable, aheadButUnheard }
+
+    /// As real ones do, the other node replies only to its own id, and never while it is empty.
+    @Test(arguments: Listing.allCases, Remote.allCases)
+    func runningNodeOutranksItsListingAndListedOneMustBeNamed(listing: Listing, remote: Remote) {
+        let node = Member(id: MemberID(rawValue: 2), store: .zero, address: "h1:1", nodeName: "")
+        let former = Member(id: MemberID(rawValue: 3), store: .zero, address: "h1:1", nodeName: "")
+        let listed: [Listing: [Member]] = [.asMember: [node], .asReplacedMember: [former]]
         var archive = RecoveryFacts.Archive(cluster: Self.original, last: Node.behind.last)
-        archive.configuration = Configuration(clusterID: Self.original, members: [])
+        archive.configuration = Configuration(clusterID: Self.original, members: listed[listing] ?? [])
         var facts = RecoveryFacts(nodeName: "0", store: nil, archives: [archive])
-        facts.configuredAddresses = ["h1:1"]
-        func step(_ peer: RecoveryFacts.Peer, dials: Bool) -> RecoveryPlanner.Step {
-            facts.peers["h1:1"] = peer
-            facts.diallers =
-                dials ? [Member(id: MemberID(rawValue: 2), store: .zero, address: "h1:1", nodeName: "")] : []
-            return RecoveryPlanner(facts, lost: ["0"], hasNoArchive: false, origin: nil).nextStep
+        facts.configuredAddresses = listing == .inSettings ? ["h1:1"] : []
+        let isHeard = remote != .down && remote != .aheadButUnheard
+        facts.diallers = isHeard ? [.init(node, cluster: remote == .empty ? nil : Self.original)] : []
+        func step(lost: String...) -> RecoveryPlanner.Step {
+            RecoveryPlanner(facts, lost: lost, hasNoArchive: false, origin: nil).nextStep
         }
-        #expect(step(.silent(""), dials: false) == .useArchive(0))
-        #expect(step(.silent(""), dials: true) == .reject(.unknownPeer("h1:1")))
-        #expect(step(.unknown(""), dials: false) == .reject(.unknownPeer("h1:1")))
+        if case .contact(let members, _) = step() {
+            let end = LogEnd(term: 2, durableIndex: 20, durableTerm: 2, commitIndex: 20, commitTerm: 2)
+            facts.peers["h1:1"] = members == [node] && remote != .empty ? .store(end) : .unknown("")
+            if remote == .down || remote == .aheadButUnreachable { facts.peers["h1:1"] = .silent("") }
+        }
+        switch (remote, listing) {
+        case (.ahead, _), (.aheadButUnheard, .asMember):
+            #expect(step(lost: "0", "h1:1") == .reject(.runElsewhere("h1:1")))
+        case (.down, .nowhere), (.empty, .nowhere), (.aheadButUnheard, .nowhere):
+            #expect(step(lost: "0") == .useArchive(0))
+        case (.aheadButUnreachable, _), (.aheadButUnheard, _):
+            #expect(step(lost: "0", "h1:1") == .reject(.unknownPeer("h1:1")))
+        case (.down, _), (.empty, _):
+            #expect(step(lost: "0") == .reject(.lossNotConfirmed(["h1:1"])))
+            #expect(step(lost: "0", "h1:1") == .useArchive(0))
+        }
     }
 
     @Test(arguments: [("0", RecoveryPlanner.Rejection.notLost("0")), ("1", .notLost("1")), ("9", .notAMember("9"))])

@@ -69,14 +69,26 @@ package struct RecoveryFacts {
         }
     }
 
+    /// A node that takes this one for a member, as it describes itself. Only such a node can retire.
+    package struct Dialler {
+        package let member: Member
+        /// Nil if it is empty.
+        package let cluster: ClusterID?
+
+        package init(_ member: Member, cluster: ClusterID?) {
+            self.member = member
+            self.cluster = cluster
+        }
+    }
+
     package let nodeName: String
     /// Nil if it is empty.
     package let store: Store?
     package var archives: [Archive]
     /// By replication address.
     package var peers: [String: Peer] = [:]
-    /// The nodes with data that dial this one, and so would retire. Nil until they have had the time to.
-    package var diallers: [Member]?
+    /// Nil until they have had the time to dial.
+    package var diallers: [Dialler]?
     /// The other replication addresses in this node's settings.
     package var configuredAddresses: [String] = []
 

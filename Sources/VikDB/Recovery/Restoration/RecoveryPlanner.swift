@@ -2,8 +2,9 @@ import VikWire
 
 /// Decides which copy of the data `vikdb recover` continues from, if any. It does no I/O.
 ///
-/// Unknown is not empty: the operator must name each member that shows no data, and judges nothing else. An old
-/// copy lacks the members that were added since, so only the newest that runs may count a majority or the losses.
+/// - What a running node says of itself outranks every list, since an old copy lacks later members.
+/// - Only the newest copy that runs may count a majority or the losses.
+/// - Unknown is not empty: the operator must name each listed node that shows no data, and judges nothing else.
 package struct RecoveryPlanner {
     package enum Step: Equatable {
         /// Add the configuration of this archive to the facts, and plan again.
@@ -73,11 +74,11 @@ package struct RecoveryPlanner {
         guard !facts.clusters.isEmpty else { return .reject(.noCopy) }
         guard let cluster else { return .reject(.clusterNotChosen(facts.clusters)) }
         if let newerArchive, facts.archives[newerArchive].configuration == nil { return .readArchive(newerArchive) }
-        let uncontacted = candidates.filter { facts.peers[$0.address] == nil }
+        guard facts.diallers != nil else { return .listen }
+        let uncontacted = others.filter { peer($0) == nil }
         guard uncontacted.isEmpty else { return .contact(uncontacted, cluster) }
         if let rejection = objectionFromPeers { return .reject(rejection) }
         if let better = betterSurvivor { return .reject(.runElsewhere(better.label)) }
-        guard facts.diallers != nil else { return .listen }
         if let rejection = objectionFromMajority ?? objectionToLosses { return .reject(rejection) }
         guard isArchiveSettled else { return .reject(.archiveNotNamed) }
         return newerArchive.map(Step.useArchive) ?? .useStore
@@ -96,35 +97,33 @@ package struct RecoveryPlanner {
         members.first { $0.id == store?.member } ?? members.first { $0.label == facts.nodeName }
     }
 
-    /// The other members, and unlisted nodes that run with data.
+    /// One node for each other address that may have a copy.
     package var others: [Member] {
-        candidates.filter { member in
-            switch peer(member) {
-            case .silent, .empty, nil: members.contains(member)
-            case .store, .successor, .unknown: true
-            }
+        // Those that this store has replaced were judged by an earlier recovery.
+        let running = (facts.diallers ?? []).filter { dialler in
+            dialler.cluster.map { store?.configuration.clusterID.succeeds($0) != true } ?? false
         }
-    }
-
-    /// Without a store, this node may be no member, which nobody dials. So its settings count too.
-    private var candidates: [Member] {
+        // Without a store, this node may be no member, which nobody dials. So its settings count too.
         let configured = (store == nil ? facts.configuredAddresses : []).map {
             Member(id: .founder(address: $0), store: .zero, address: $0, nodeName: "")
         }
-        var all = members
-        for node in (facts.diallers ?? []) + configured {
-            let isKnown = all.contains { HostPort.areSame($0.address, node.address) }
-            if !isKnown { all.append(node) }
+        var nodes = [ownMember].compactMap(\.self)
+        let ownCount = nodes.count
+        for node in running.map(\.member) + members + configured {
+            let isKnown = nodes.contains { $0.id == node.id || HostPort.areSame($0.address, node.address) }
+            if !isKnown { nodes.append(node) }
         }
-        let own = ownMember
-        return all.filter { $0 != own }
+        return Array(nodes.dropFirst(ownCount))
     }
 
     /// Nil until it has been contacted.
     package func peer(_ member: Member) -> RecoveryFacts.Peer? {
-        guard case .silent(let cause) = facts.peers[member.address],
-            facts.diallers?.contains(where: { HostPort.areSame($0.address, member.address) }) == true
-        else { return facts.peers[member.address] }
+        let reply = facts.peers[member.address]
+        guard let dialler = facts.diallers?.first(where: { HostPort.areSame($0.member.address, member.address) }) else {
+            return reply
+        }
+        if dialler.cluster == nil { return .empty }
+        guard case .silent(let cause) = reply else { return reply }
         return .unknown("it dials this node, but cannot be reached: \(cause)")
     }
 
@@ -151,19 +150,20 @@ package struct RecoveryPlanner {
     }
 
     private var objectionFromMajority: Rejection? {
-        let voters = members.count { $0.role == .voter }
-        var present = survivors.count { $0.member.role == .voter && members.contains($0.member) }
+        let voters = members.filter { $0.role == .voter }.map(\.id)
+        var present = survivors.count { voters.contains($0.member.id) }
         if store?.canStart == true, ownMember?.role == .voter { present += 1 }
-        let isStandalone = voters == 0 && store?.canStart == true
-        guard 2 * present > voters || isStandalone else { return nil }
+        let isStandalone = voters.isEmpty && store?.canStart == true
+        guard 2 * present > voters.count || isStandalone else { return nil }
         return newerArchive == nil ? .majorityExists : .majorityLacksArchive
     }
 
     private var objectionToLosses: Rejection? {
         var confirmed: Set<String> = []
         let absent = (store == nil ? [ownMember].compactMap(\.self) : []) + missing
+        let nodes = others + members
         for name in lost {
-            guard let member = members.first(where: { $0.nodeName == name || HostPort.areSame($0.address, name) })
+            guard let member = nodes.first(where: { $0.nodeName == name || HostPort.areSame($0.address, name) })
             else {
                 if name == facts.nodeName, store == nil { continue }
                 return .notAMember(name)

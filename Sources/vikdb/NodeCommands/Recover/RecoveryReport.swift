@@ -24,7 +24,7 @@ struct RecoveryReport {
         var table = TextTable(["COPY", "CLUSTER", "TERM", "VERSION", "NOTE"])
         func append(_ row: String...) { table.append(row.map { LogText.escaped($0) }) }
         func append(_ name: String, _ cluster: ClusterID?, _ last: LogPlace, note: String) {
-            let fate = cluster.flatMap(successor).map { "; replaced by \($0)" } ?? ""
+            let fate = cluster.flatMap(successor).map { "; older generation than \($0)" } ?? ""
             append(name, cluster.map(Self.prefix) ?? "", "\(last.term)", "\(last.index)", note + fate)
         }
         if let store = facts.store {
@@ -81,12 +81,12 @@ struct RecoveryReport {
         case .noCopy: "this node has no data. Mount its disk, run this on a node that has data, or give -archive"
         case .clusterNotChosen(let clusters):
             "choose the cluster to recover with -from: " + clusters.map(Self.prefix).joined(separator: " or ")
-                + ". Usually it is the one that no other has replaced, with the latest time"
+                + ". Usually it is the one with the latest time"
         case .successorResponds(let name):
             "the cluster has been recovered already, and runs at \(name). Start this node, and do what its log says"
         case .unknownPeer(let name):
-            "\(name) runs, and may have newer data. If it needs the cluster secret, use -config. If it has the "
-                + "data that you want, run the command there. Otherwise stop it"
+            "\(name) runs, and may have newer data. If it has the data that you want, run the command there. If it "
+                + "lacks only the secret, use -config. Stop it only if you are sure that its data is of no use"
         case .majorityExists: "a majority of the voters has its data. Start this node as usual"
         case .majorityLacksArchive:
             "a majority of the voters has data, but lacks writes that the archive has, so their stores are old copies. "

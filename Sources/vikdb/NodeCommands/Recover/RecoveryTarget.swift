@@ -48,7 +48,10 @@ struct RecoveryTarget {
 
     var nodeName: String? { flags?.main.nodeID }
 
-    var configuredAddresses: [String] { (flags?.main.join ?? flags?.main.cluster ?? []).map(\.description) }
+    var configuredAddresses: [String] {
+        (flags?.main.join ?? flags?.main.cluster ?? []).filter { $0 != flags?.replication.advertiseReplication }.map(
+            \.description)
+    }
 
     /// Where this node will listen.
     ///
@@ -89,43 +92,50 @@ struct RecoveryTarget {
         }
     }
 
-    /// The nodes with data that dial this one within a few seconds.
-    func diallers(of recorded: Member?) throws(CommandFailure) -> [Member] {
-        guard let address = try? address(recorded) else { return [] }
+    /// The nodes that dial this one within a few seconds.
+    func diallers(of recorded: Member?) throws(CommandFailure) -> [RecoveryFacts.Dialler] {
+        let isStandalone = recorded == nil && flags == nil
+        guard !isStandalone else { return [] }
         StandardError.writeProgress("vikdb recover: listening for other members")
-        let diallers = try listen(at: address)
-        StandardError.writeProgress("")
-        guard let diallers else {
-            StandardError.warn("recover", "cannot listen at \(address), so members that were added lately stay unseen")
-            return []
+        defer { StandardError.writeProgress("") }
+        let diallers = try listen(at: address(recorded))
+        if let host = diallers.unidentifiedHost {
+            throw CommandFailure(
+                "nothing was changed: \(host) dials this node and may have newer data, but the handshake fails. For the "
+                    + "node's secret and certificates, use -config with all its settings, or with /dev/null if they "
+                    + "are in VIKDB_FLAG_ variables")
         }
-        // With other credentials than this node's, it would never see the successor.
-        if flags == nil, let host = diallers.unidentifiedHost {
-            throw CommandFailure("\(host) dials this node, and may have newer data. To give the secret, use -config")
-        }
-        return diallers.hellos.values.filter { $0.state == .entries }.map {
-            Member(id: $0.member, store: $0.store, address: $0.address, nodeName: $0.nodeName)
+        return diallers.hellos.values.map { hello in
+            let member = Member(id: hello.member, store: hello.store, address: hello.address, nodeName: hello.nodeName)
+            return RecoveryFacts.Dialler(member, cluster: hello.state == .entries ? hello.clusterID : nil)
         }
     }
 
-    private func listen(at address: HostPort) throws(CommandFailure) -> HelloCollector.Diallers? {
+    private func listen(at address: HostPort) throws(CommandFailure) -> HelloCollector.Diallers {
         let options = try transportOptions()
         let eventLoop = MultiThreadedEventLoopGroup.singleton.next()
-        let isLocal = SystemHosts.isBindable(address.host) == true
-        let isForwarded = !isLocal && flags?.replication.advertiseReplication != nil
-        guard isLocal || isForwarded else { return nil }
+        let isForwarded = flags != nil && SystemHosts.isBindable(address.host) != true
         let port = (isForwarded ? flags?.main.replicationPort : nil) ?? address.port
         // A machine may resolve its own name differently from the others.
-        for host in isLocal && address.isNumeric ? [address.host] : ["::", "0.0.0.0"] {
-            guard let socket = try? SocketAddress(ipAddress: host, port: port) else { continue }
-            let result = eventLoop.flatSubmit { HelloCollector.collect(at: socket, on: eventLoop, options: options) }
+        let wildcards: [String] = isForwarded || !address.isNumeric ? ["::", "0.0.0.0"] : []
+        // The longest pause between two dials. One address of a name may also time out.
+        let time =
+            options.maxRetryDelay + options.lookUpTimeout + (address.isNumeric ? .zero : options.handshakeTimeout)
+        for host in wildcards + [address.host] {
+            guard let socket = try? SocketAddress.makeAddressResolvingHost(host, port: port) else { continue }
+            let result = eventLoop.flatSubmit {
+                HelloCollector.collect(at: socket, for: time, on: eventLoop, options: options)
+            }
             if let diallers = try? result.wait() { return diallers }
         }
-        return nil
+        throw CommandFailure(
+            "cannot listen for other members at \(address): free that port or, if the node has moved, use -config",
+            status: 2)
     }
 
     private func transportOptions() throws(CommandFailure) -> TransportOptions {
         var options = TransportOptions(seed: .random(in: .min ... .max))
+        options.plainPeers = flags?.security.acceptPlainPeers
         do throws(StartError) {
             options.credentials = try flags?.peerCredentials()
         } catch {

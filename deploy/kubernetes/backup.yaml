@@ -27,11 +27,12 @@ spec:
         runAsNonRoot: true
         runAsUser: 10001
         runAsGroup: 10001
+        fsGroup: 10001
         seccompProfile:
           type: RuntimeDefault
       containers:
         - name: archiver
-          # docker build -f deploy/Containerfile --build-arg PACKAGES="rclone ca-certificates" -t vikdb-backup dist
+          # Build it like the nodes' image, with --build-arg PACKAGES="rclone ca-certificates" -t vikdb-backup
           image: vikdb-backup
           # The shell splits FLAGS into words.
           command: [sh, -c, 'exec vikdb backup -follow "$ARCHIVE" $FLAGS']
@@ -41,6 +42,8 @@ spec:
           env:
             - name: VIKDB_ENDPOINTS
               value: http://vikdb-0.vikdb-nodes:8080,http://vikdb-1.vikdb-nodes:8080,http://vikdb-2.vikdb-nodes:8080
+            - name: VIKDB_TLS_CA_FILE
+              value: /etc/vikdb/ca.crt
             - name: HOME
               value: /tmp
             - name: TMPDIR
@@ -59,7 +62,23 @@ spec:
           volumeMounts:
             - name: tmp
               mountPath: /tmp
+            - name: authority
+              mountPath: /etc/vikdb
+              readOnly: true
       volumes:
-        # It holds each full backup until that is uploaded.
+        # It holds each full backup until that is uploaded. An emptyDir would block `kubectl drain`.
         - name: tmp
-          emptyDir: {}
+          ephemeral:
+            volumeClaimTemplate:
+              spec:
+                accessModes: [ReadWriteOnce]
+                resources:
+                  requests:
+                    storage: 10Gi
+        - name: authority
+          projected:
+            sources:
+              - secret:
+                  name: vikdb-tls
+                  optional: true
+                  items: [{key: ca.crt, path: ca.crt}]

@@ -18,6 +18,13 @@ evict() {
         | kube create --raw "/api/v1/namespaces/$namespace/pods/$1/eviction" -f - >/dev/null
 }
 
+# Fails unless all members run and reach each other, which Kubernetes cannot know.
+check_links() {
+    kube exec "$1" --container vikdb -- sh -c '
+        [ ! -s /etc/vikdb/root.token ] || export VIKDB_TOKEN_FILE=/etc/vikdb/root.token
+        vikdb health -links' </dev/null
+}
+
 reported=
 report() {
     [ "$1" = "$reported" ] || echo "$1"
@@ -42,6 +49,10 @@ while true; do
             if [ -z "$pod" ] || [ -n "$stopping" ]; then continue; fi
             # A pod that is already down goes at once, since the update may be what repairs it.
             if [ "$ready" = True ] && [ "$available" != "$replicas" ]; then continue; fi
+            if [ "$ready" = True ] && ! problem=$(check_links "$pod" 2>&1); then
+                progress="Waiting to replace $pod: $problem"
+                break
+            fi
             if refusal=$(evict "$pod" 2>&1); then
                 progress="Replacing $pod"
                 break

@@ -1,13 +1,4 @@
-# A three-node cluster. First create its secret, then apply this file:
-#
-#     vikdb secret | kubectl create secret generic vikdb --from-file=cluster.secret=/dev/stdin
-#     kubectl apply -f deploy/kubernetes/vikdb.yaml
-#
-# To enforce tokens, the pods need a root token when they start:
-#
-#     kubectl create secret generic vikdb-root --from-file=root.token
-#
-# After changing the pod template, apply this file again and run deploy/kubernetes/update.sh.
+# A three-node cluster. docs/install.md has the steps for its secrets, updates, scaling and HTTPS.
 
 # For clients: http://vikdb:8080
 apiVersion: v1
@@ -61,6 +52,7 @@ metadata:
   labels: &labels
     app.kubernetes.io/name: vikdb
 spec:
+  # Scale by changing this line, because applying the file undoes `kubectl scale`.
   replicas: 3
   serviceName: vikdb-nodes
   # No pod is ready until others run, at the first start or after an outage, so none may wait for another.
@@ -78,7 +70,8 @@ spec:
     metadata:
       labels: *labels
     spec:
-      terminationGracePeriodSeconds: 30
+      # The longest wait of the preStop hook, and 30 seconds to stop.
+      terminationGracePeriodSeconds: 120
       # Losing one machine must not take down a majority.
       affinity:
         podAntiAffinity:
@@ -108,11 +101,23 @@ spec:
                   vikdb-[012]) start=-cluster ;;
                   *) start=-join ;;
               esac
-              [ ! -e /etc/vikdb/root.token ] || export VIKDB_FLAG_ROOT_TOKEN_FILE=/etc/vikdb/root.token
-              exec vikdb -node-id "$name" \
+              case $VIKDB_ENDPOINTS in
+                  https:*) set -- -tls-cert-file /etc/vikdb/tls.crt -tls-key-file /etc/vikdb/tls.key ;;
+              esac
+              exec vikdb -node-id "$name" "$@" \
                   "$start" "vikdb-0.$domain:8081,vikdb-1.$domain:8081,vikdb-2.$domain:8081" \
                   -advertise-replication "$name.$domain:8081" -advertise-addr "$name.$domain:8080"
           env:
+            # For commands in the pod. The node serves the same scheme, and the probes below must use it too.
+            - name: VIKDB_ENDPOINTS
+              value: http://localhost:8080
+            - name: VIKDB_TLS_CA_FILE
+              value: /etc/vikdb/ca.crt
+            # `vikdb watch` keeps temporary files. An emptyDir would block `kubectl drain`.
+            - name: TMPDIR
+              value: /dev/shm
+            - name: VIKDB_FLAG_ROOT_TOKEN_FILE
+              value: /etc/vikdb/root.token
             - name: VIKDB_FLAG_CLUSTER_SECRET_FILE
               value: /etc/vikdb/cluster.secret
             # Clients outside Kubernetes cannot resolve the nodes' names, so they cannot be redirected.
@@ -128,6 +133,7 @@ spec:
             httpGet: &live
               path: /livez
               port: http
+              scheme: HTTP
             periodSeconds: 2
             failureThreshold: 300
           livenessProbe:
@@ -140,18 +146,23 @@ spec:
               # With full disks, the Service must still have endpoints for renewals and deletes.
               path: /readyz?allow_full_disk=true
               port: http
+              scheme: HTTP
             periodSeconds: 2
             timeoutSeconds: 2
           lifecycle:
             preStop:
               exec:
-                # Services take a few seconds to notice that a node is stopping.
                 command:
                   - sh
                   - -c
                   - |
                     [ ! -s /etc/vikdb/root.token ] || export VIKDB_TOKEN_FILE=/etc/vikdb/root.token
+                    # The disruption budget counts ready pods, but a majority also needs its links.
+                    vikdb health -can-stop -timeout 90s >/proc/1/fd/2 2>&1
+                    # If that was denied for lack of a root token, give the links time.
+                    [ $? != 5 ] || sleep 45
                     vikdb transfer -from-self
+                    # Services take a few seconds to notice that a node is stopping.
                     sleep 5
           resources:
             requests:
@@ -170,12 +181,7 @@ spec:
             - name: secret
               mountPath: /etc/vikdb
               readOnly: true
-            - name: tmp
-              mountPath: /tmp
       volumes:
-        # For commands run with `kubectl exec`: `vikdb watch`, for one, keeps temporary files.
-        - name: tmp
-          emptyDir: {}
         - name: secret
           projected:
             defaultMode: 0440
@@ -184,6 +190,9 @@ spec:
                   name: vikdb
               - secret:
                   name: vikdb-root
+                  optional: true
+              - secret:
+                  name: vikdb-tls
                   optional: true
   volumeClaimTemplates:
     - metadata:

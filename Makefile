@@ -5,7 +5,8 @@ export SWIFT ?= swift
 export VIKDB_PINNED = 1
 
 .PHONY: build run test suite lint api-check etcd-check archive-check monitoring-check ui-check dist deb deb-check \
-	install-check compat-check upgrade-check simulation-check release-check soak coverage sanitize bench docs format clean
+	wheel image artifacts container-check install-check compat-check upgrade-check simulation-check release-check \
+	soak coverage sanitize bench docs format clean
 
 build:
 	@scripts/prerequisites.sh build
@@ -71,6 +72,30 @@ deb: dist
 	@scripts/prerequisites.sh deb
 	@scripts/deb.sh
 
+wheel:
+	@scripts/prerequisites.sh wheel
+	@scripts/python-tools.sh .build-wheel pip
+	.build-wheel/bin/pip wheel --quiet --no-deps --wheel-dir dist clients/python
+
+# Everything that a release offers but the image. With TAG=v1.2.3, it fails unless all of it has that version.
+artifacts: deb
+	$(MAKE) wheel
+	$(if $(TAG),ls dist/vikdb-$(TAG:v%=%)-linux-*.tar.gz dist/vikdb-$(TAG:v%=%)-*.whl)
+	cd dist && sha256sum vikdb* >SHA256SUMS
+
+# The image of the tarball in ./dist, as a file there for `docker load`. Needs no Swift.
+DOCKER ?= docker
+image:
+	$(DOCKER) build -f deploy/Containerfile -t vikdb dist
+	$(DOCKER) save -o dist/vikdb-image.tar vikdb
+	gzip -f dist/vikdb-image.tar
+	cd dist && sha256sum vikdb* >SHA256SUMS
+
+# Builds the image, and follows the manual for Compose and Kubernetes beside a writer. Needs root.
+container-check:
+	@scripts/prerequisites.sh container-check
+	@scripts/container-check.sh
+
 # Installs, upgrades and removes the package of `make deb` in a fresh Debian. Needs root.
 deb-check:
 	@scripts/prerequisites.sh deb-check
@@ -132,5 +157,5 @@ format:
 # Keeps the data of `make run`; remove ./data by hand.
 clean:
 	rm -rf .build .build-coverage .build-thread .build-address .build-docs .build-api .build-upgrade \
-		.build-python .build-python-client .build-etcd .build-archive .build-dist \
+		.build-python .build-python-client .build-etcd .build-archive .build-dist .build-wheel .build-containers \
 		dist vikdb vikbench

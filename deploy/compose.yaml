@@ -1,12 +1,13 @@
-# A three-node cluster on one machine, to try VikDB. After `make dist`:
+# A three-node cluster on one machine, to try VikDB. Unless there is an image called vikdb, it is compiled first.
 #
-#     docker compose -f deploy/compose.yaml up --build --wait
+#     docker compose up --wait
 #     curl http://localhost:8080/cluster/status        # also at 8082 and 8084
-#     docker compose -f deploy/compose.yaml exec node1 vikdb token list -token-file /etc/vikdb/root.token
+#     docker compose exec node1 vikdb token list -token-file /etc/vikdb/root.token
 name: vikdb
 
 x-node: &node
   image: vikdb
+  pull_policy: never
   depends_on:
     secret:
       condition: service_completed_successfully
@@ -24,9 +25,11 @@ services:
   # Generates the cluster secret and the root token on the first run.
   secret:
     image: vikdb
+    pull_policy: never
     build:
-      context: ../dist
-      dockerfile: ../deploy/Containerfile
+      context: ..
+      dockerfile: deploy/Containerfile
+      target: compiled
     entrypoint:
       - sh
       - -ec

@@ -7,7 +7,7 @@ tarball=$(ls dist/vikdb-*-linux-"$(uname -m)".tar.gz)
 version=$(basename "$tarball")
 version=${version#vikdb-}
 version=${version%-linux-*}
-SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct)}
+SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct 2>/dev/null || date +%s)}
 export SOURCE_DATE_EPOCH
 
 work=$(mktemp -d)

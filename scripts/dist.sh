@@ -10,17 +10,21 @@ cd "$(dirname "$0")/.."
 
 readonly swift=${SWIFT:-swift}
 umask 022
-SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct)}
+SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct 2>/dev/null || date +%s)}
 export SOURCE_DATE_EPOCH
 
 # The linker prefers shared libraries, so it is given a folder with only static ones.
 build() {
-    local archives=$PWD/.build-dist/archives libraries package program
+    local archives=$PWD/.build-dist/archives libraries package program needed
     libraries=$(pkg-config --variable=libdir libcrypto)
     mkdir -p "$archives"
-    ln -sf "$libraries"/lib{deflate,crypto}.a "$archives/"
+    # Newer builds of libcrypto use zstd.
+    ln -sf "$libraries"/lib{deflate,crypto,zstd}.a "$archives/"
     for package in libdeflate libcrypto; do
-        sed "s|^libdir=.*|libdir=$archives|" "$libraries/pkgconfig/$package.pc" >"$archives/$package.pc"
+        # SwiftPM does not read Libs.private, which a static link needs.
+        needed=$(pkg-config --static --libs-only-l "$package")
+        sed -e "s|^libdir=.*|libdir=$archives|" -e "s|^Libs:.*|Libs: -L\${libdir} $needed|" \
+            "$libraries/pkgconfig/$package.pc" >"$archives/$package.pc"
     done
     for program in vikdb vikbench; do
         "$swift" build -c release --scratch-path .build-dist --static-swift-stdlib --disable-local-rpath \
@@ -31,7 +35,7 @@ build() {
 # Prints the licences of the linked libraries, as their terms require.
 print_licences() {
     local file
-    for file in "$packages"/*/{LICENSE,NOTICE}* /usr/share/doc/{zlib1g,libdeflate,libssl}-dev/copyright \
+    for file in "$packages"/*/{LICENSE,NOTICE}* /usr/share/doc/{zlib1g,libdeflate,libssl,libzstd}-dev/copyright \
         "$(dirname "$(readlink -f "$(command -v "$swift")")")/../share/swift/LICENSE.txt"; do
         [ -e "$file" ] || continue
         printf '==== %s\n\n' "$(basename "$(dirname "$file")")"
@@ -82,10 +86,10 @@ scripts/manual.py "$programs/vikdb" >"$prefix/share/man/man1/vikdb.1"
 scripts/manual.py "$programs/vikbench" storage >"$prefix/share/man/man1/vikbench.1"
 cp deploy/service/vikdb.service deploy/service/vikdb-backup.service "$prefix/lib/systemd/system/"
 cp deploy/service/sysusers.conf "$prefix/lib/sysusers.d/vikdb.conf"
-cp -r LICENSE README.md CHANGELOG.md docs deploy/service/vikdb.conf "$prefix/share/doc/vikdb/"
+cp -r LICENSE README.md CHANGELOG.md proto-spec.md docs deploy/service/vikdb.conf "$prefix/share/doc/vikdb/"
 # The manual links to these by relative paths.
 cp --parents deploy/monitoring/{prometheus.yaml,alerts.yaml,grafana-dashboard.json} deploy/service/*.service \
-    "$prefix/share/doc/vikdb/"
+    deploy/kubernetes/* "$prefix/share/doc/vikdb/"
 print_licences >"$prefix/share/doc/vikdb/LICENSES-OF-LIBRARIES"
 
 mkdir -p dist

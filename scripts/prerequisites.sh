@@ -61,6 +61,7 @@ case $task in
         command -v chromium >/dev/null && command -v chromedriver >/dev/null || packages+=(chromium chromium-driver)
         ;;
     dist)
+        [ -e /usr/include/zstd.h ] || packages+=(libzstd-dev)
         command -v pkg-config >/dev/null || packages+=(pkg-config)
         command -v python3 >/dev/null || packages+=(python3)
         [ -z "${VIKDB_BINARIES:-}" ] || command -v patchelf >/dev/null || packages+=(patchelf)
@@ -70,10 +71,14 @@ case $task in
         command -v dh >/dev/null || packages+=(debhelper)
         command -v lintian >/dev/null || packages+=(lintian)
         ;;
-    install-check)
+    install-check | wheel)
         command -v git >/dev/null || packages+=(git)
         python3 -c 'import ensurepip, venv' 2>/dev/null || packages+=(python3-venv)
         ;;
+    container-check)
+        command -v buildah >/dev/null || packages+=(buildah)
+        need_test_programs git ip openssl pkill
+        ;&
     deb-check)
         PATH=$PATH:/usr/sbin command -v debootstrap >/dev/null || packages+=(debootstrap)
         command -v python3 >/dev/null || packages+=(python3)

@@ -23,7 +23,7 @@ for seed in 1 2 3; do
     step env VIK_STALLS="$seed" make test || status=1
 done
 step make install-check PART=dependency || status=1
-for target in simulation-check etcd-check archive-check monitoring-check deb deb-check docs sanitize; do
+for target in simulation-check etcd-check archive-check monitoring-check deb deb-check container-check docs sanitize; do
     step make "$target" || status=1
 done
 exit "$status"

@@ -3083,21 +3083,21 @@ components:
     Transaction:
       type: object
       description: |
-        Up to 128 conditions and operations (`-max-txn-operations`, at most 1,000), including up to 16 `delete_range`
+        Up to 2,000 conditions and operations (`-max-txn-operations`), including up to 1,000 reads and 16 `delete_range`
         operations, and up to 8 MiB of keys and values (`-max-batch-bytes`).
       additionalProperties: false
       properties:
         if:
           type: array
-          maxItems: 128
+          maxItems: 1000
           items: {$ref: "#/components/schemas/Condition"}
         then:
           type: array
-          maxItems: 128
+          maxItems: 1000
           items: {$ref: "#/components/schemas/Operation"}
         else:
           type: array
-          maxItems: 128
+          maxItems: 1000
           items: {$ref: "#/components/schemas/Operation"}
       allOf:
         - anyOf:

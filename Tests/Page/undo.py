@@ -104,7 +104,8 @@ def run_case(page, node, prefix, case):
     expect(page.count("#history-list li"), case["conflicts"])
     expect_state(node, prefix, case["undone"])
     if "transactions" in case:
-        changes = json.loads(node.request("GET", f"/history?prefix={prefix.decode()}&since={planned}&keys_only=true"))
+        query = f"prefix={prefix.decode()}&since={planned}&keys_only=true&limit=10000"
+        changes = json.loads(node.request("GET", f"/history?{query}"))
         expect(len({item["version"] for item in changes["items"]}), case["transactions"])
 
     write(node, prefix, case["afterUndo"])
@@ -128,13 +129,13 @@ def shows_the_command_before_several_transactions(page, cluster):
         (b"undo/it's $HOME/", "undo/it's $HOME/", ["-prefix", "undo/it's $HOME/"]),
         (b"undo/\xff\n", r"undo/\xFF\x0A", ["-key-encoding", "hex", "-prefix", "756e646f2fff0a"]),
     ):
-        since = overwrite(node, prefix, 65)
+        since = overwrite(node, prefix, 1001)
         open_dialog(page, typed)
-        show_plan(page, since, "It takes 2 transactions")
+        show_plan(page, since, "It takes 16 transactions")
         command = ["vikdb", "undo", *arguments, "-since", str(since), "-endpoints", origin]
         expect(shlex.split(page.text("#history-notice code")), command)
 
-    since = overwrite(node, b"undo/few/", 64)
+    since = overwrite(node, b"undo/few/", 1000)
     open_dialog(page, "undo/few/")
     show_plan(page, since)
     expect(page.count("#history-notice code"), 0)
@@ -167,9 +168,9 @@ def a_rejected_undo_has_changed_nothing(page, cluster):
 
 
 def continues_without_history(page, cluster):
-    """The second of three transactions is applied, but its response is lost."""
+    """The second of several transactions is applied, but its response is lost."""
     node = cluster.nodes[0]
-    since = overwrite(node, b"undo/lost/", 130)
+    since = overwrite(node, b"undo/lost/", 1030)
     open_dialog(page, "undo/lost/")
     show_plan(page, since)
     failure = {"code": "outcome_unknown", "error": "the leader changed", "outcome": "unknown"}
@@ -179,11 +180,11 @@ def continues_without_history(page, cluster):
     node.request("DELETE", f"/history?through={current_index(node)}")
     open_dialog(page, "undo/lost/")
     page.press("#history", "Continue")
-    page.wait("#history-notice", "Undid the changes to 130 keys.")
-    expect_state(node, b"undo/lost/", [{"key": "", "value": "old", "count": 130}])
+    page.wait("#history-notice", "Undid the changes to 1,030 keys.")
+    expect_state(node, b"undo/lost/", [{"key": "", "value": "old", "count": 1030}])
     page.press("#history-notice", "Take this back")
-    page.wait("#history-notice", "Took back the undo of 130 keys.")
-    expect_state(node, b"undo/lost/", [{"key": "", "value": "new", "count": 130}])
+    page.wait("#history-notice", "Took back the undo of 1,030 keys.")
+    expect_state(node, b"undo/lost/", [{"key": "", "value": "new", "count": 1030}])
 
 
 def lists_the_latest_changes(page, cluster):

@@ -201,12 +201,28 @@ extension ProcessTests {
                     """)
         }
 
-        @Test(arguments: [64, 500]) func nodeDecidesHowManyChangesFit(limit: Int) throws {
+        @Test(arguments: [64, 1_000]) func nodeDecidesHowManyChangesFit(limit: Int) throws {
             try expect(
                 """
-                fill \(limit + 1) x; status d c/; grep -c -- '-max-txn-operations 1000.*-partial' errors
+                fill \(limit + 1) x; status d c/; grep -c -- -partial errors
                 vikdb scan -count; rm d/\(limit + 1); status d c/; versions c/
-                """, prints: "exit 5\n1\n0\nexit 0\n1", flags: limit == 64 ? [] : ["-max-txn-operations", "1000"])
+                """, prints: "exit 5\n1\n0\nexit 0\n1", flags: limit == 64 ? ["-max-txn-operations", "128"] : [])
+        }
+
+        @Test func dryRunWarnsOfAPlanThatDoesNotFitAndPartialSyncIsAtomicIfItCanBe() throws {
+            try expect(
+                """
+                fill 1001 x; status d c/ -dry-run; grep -c -- -partial errors
+                rm d/1001; status d c/ -dry-run; cat errors; status d c/ -partial; versions c/
+                """, prints: "exit 2\n1\nexit 2\nexit 0\n1")
+        }
+
+        @Test func trimLeavesBinaryFilesAlone() throws {
+            try expect(
+                #"""
+                printf 'a\0\n' >d/1; printf '\377a\n' >d/2; printf 'ab\n' >d/3; status d c/ -trim
+                for n in 1 2 3; do vikdb get c/$n -output raw | wc -c; done
+                """#, prints: "exit 0\n3\n3\n2")
         }
 
         @Test func planBeyondEightMebibytesNeedsPartial() throws {
@@ -285,9 +301,9 @@ extension ProcessTests {
         }
 
         @Test func killedPartialSyncHasDeletedNothingAndCanBeFinishedOrTakenBack() throws {
-            let node = try SingleNode()
-            // Only the second transaction has the key c/x65, which is this in Base64.
-            let proxy = try InterferingProxy(before: node, at: "Yy94NjU=", then: .hang)
+            let node = try SingleNode(flags: ["-max-txn-operations", "128"])
+            // The first is the whole plan, which is rejected.
+            let proxy = try InterferingProxy(before: node, at: "POST /kv/txn", after: 2, then: .hang)
             defer { extendLifetime(proxy) }
             try expect(
                 """

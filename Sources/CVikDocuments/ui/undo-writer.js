@@ -11,7 +11,9 @@ import { toHex } from './bytes.js';
  */
 
 // The command divides its transactions in the same way; Tests/Undo/cases.json checks both.
-/** Each key takes a condition and an operation, of which a node allows 128 by default. */
+const maxWholeKeys = 1000;
+const maxWholeBytes = 8 << 20;
+/** For a plan that is not written whole. Each key takes two of the 128 items that a node of 0.7 allows by default. */
 const keysPerTransaction = 64;
 const bytesPerTransaction = 512 << 10;
 
@@ -34,7 +36,9 @@ export class UndoWriter {
 
     /** @param {Step[]} steps */
     constructor(steps) {
-        this.#batches = divided(steps).map(batchOf);
+        const bytes = steps.reduce((sum, step) => sum + entryBytes(step), 0);
+        const fits = steps.length > 0 && steps.length <= maxWholeKeys && bytes <= maxWholeBytes;
+        this.#batches = (fits ? [steps] : divided(steps)).map(batchOf);
         this.keyCount = steps.length;
     }
 
@@ -93,13 +97,16 @@ export class UndoWriter {
     }
 }
 
+/** @param {Step} step */
+const entryBytes = ({ key, value }) => 32 + 2 * decodedSize(key) + decodedSize(value);
+
 /** @param {Step[]} steps */
 function divided(steps) {
     /** @type {Step[][]} */
     const groups = [];
     let bytes = 0;
     for (const step of steps) {
-        const size = 2 * decodedSize(step.key) + decodedSize(step.value);
+        const size = entryBytes(step);
         const last = groups.at(-1);
         if (last && last.length < keysPerTransaction && bytes + size <= bytesPerTransaction) {
             last.push(step);

@@ -179,7 +179,7 @@ package struct ClaimPolicy: Sendable {
 
     package static let renewals = ClaimPolicy(
         interval: 1 / 3, silence: 1 / 10, maxBatchSize: 1_000, failure: "its lease could not be renewed")
-    /// A read that is repeated once ends within a fifth of the TTL. The size is the default of `-max-txn-operations`.
+    /// A read that is repeated once ends within a fifth of the TTL. Nodes of 0.7 accept no larger batch by default.
     package static let keyChecks = ClaimPolicy(
         interval: 1 / 10, silence: 1 / 20, maxBatchSize: 128, failure: "its key could not be read",
         toleratesSilence: true)

@@ -116,7 +116,9 @@ package struct GatewayLimits: Sendable, Equatable {
     /// Bytes of keys and values in one batch.
     package var maxBatchBytes = WireLimits.maxCommandPayloadBytes
     /// Conditions and operations of one transaction.
-    package var maxTransactionOperations = 128
+    package var maxTransactionOperations: Int = 2 * WireLimits.maxOperationsPerCommand
+    /// In one list of a transaction under `/v3`. The default is etcd's.
+    package var maxEtcdTransactionOperations: Int = 128
     /// How many idempotency keys the cluster remembers, and for how long.
     package var idempotencyMemory = IdempotencyKey.Memory()
     /// Largest `limit` of a range, in items.
@@ -141,6 +143,8 @@ package struct GatewayLimits: Sendable, Equatable {
 
     /// Bytes of a key that a read, a range or a delete may name.
     static let readKey = Limit(WireLimits.maxKeyBytes, "-max-key-bytes at most")
+    /// The most in one list of a transaction, and the most reads in both its branches, that the formats allow.
+    static let transactionList = Limit(WireLimits.maxOperationsPerCommand, "fixed")
     /// How many ranges one transaction may delete. Every node has to skip the existing tombstones in each range.
     static let deletedRanges = Limit(16, "fixed")
     /// How many keys one transaction may touch. Every node has to rewrite their values.

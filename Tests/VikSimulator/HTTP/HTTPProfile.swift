@@ -108,7 +108,7 @@ extension SimulationProfile {
         for number in 1...nodeCount { http.gateway.browserRules.addHost(of: "node\(number):8080") }
         http.gateway.maxConnections = 600
         http.gateway.maxUnsentBytes = pick(1 << 20, 4 << 20)
-        http.gateway.limits.maxTransactionOperations = 1_000
+        http.gateway.limits.maxEtcdTransactionOperations = 1_000
         http.gateway.limits.maxRangeBytes = 64 << 10
         http.gateway.limits.idempotencyMemory.maxAge = .seconds(15)
         http.gateway.forwardsWrites = chance(30)

@@ -245,7 +245,7 @@ struct UndoPlanner {
             let written: UInt64? =
                 switch state {
                 case .written(let version): version
-                case .uncertain: try await UndoWriter(db: db).versionIfWritten(step)
+                case .uncertain: try await PlanWriter(db: db).versionIfWritten(step)
                 case .pending, .conflict: nil
                 }
             guard let written else { continue }

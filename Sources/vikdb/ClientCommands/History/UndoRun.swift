@@ -3,7 +3,8 @@ import VikClient
 /// Carries out the steps of a record that have no result yet, in rounds that fit in memory.
 struct UndoRun {
     private static let stepsPerRound: Int = 2_048
-    private static let bytesPerRound: Int = 4 << 20
+    /// More than a transaction holds.
+    private static let bytesPerRound: Int = 9 << 20
     /// This many transactions are sent together, after one sync of the record. More would save syncs, but would leave
     /// more steps uncertain after a crash.
     private static let concurrentTransactions: Int = 8
@@ -48,39 +49,60 @@ struct UndoRun {
         var positions = record.journal.states.indices[...]
         while !positions.isEmpty {
             let items = try nextRound(&positions)
-            let batches = UndoWriter.batches(of: items)
+            let batches = PlanWriter.batches(of: items)
             guard let first = batches.first else { continue }
             let takesSeveralTransactions = first.count < record.header.steps
+            if takesSeveralTransactions, try await writeIfWhole(items) { break }
             if takesSeveralTransactions { try output.nameRecord(record) }
             for start in stride(from: 0, to: batches.count, by: Self.concurrentTransactions) {
                 let group = batches[start...].prefix(Self.concurrentTransactions)
                 // The record must show that a step may have been sent before it can have been written.
                 try record.append(.sending(group.joined().map(\.position)))
                 try record.sync()
-                try await UndoWriter(db: db).write(group, report: note)
+                try await PlanWriter(db: db).write(group, report: note)
             }
         }
         try record.sync()
     }
 
+    /// - Returns: whether these are all steps of the undo, and one transaction has written them.
+    private func writeIfWhole(_ items: [PlanWriter.Item]) async throws -> Bool {
+        let bytes = items.reduce(0) { $0 + $1.step.entryBytes }
+        guard items.count == record.header.steps, PlanWriter.fits(count: items.count, bytes: bytes) else {
+            return false
+        }
+        try record.append(.sending(items.map(\.position)))
+        try record.sync()
+        do {
+            let version = try await PlanWriter(db: db).writeWhole(items.map(\.step))
+            try note(version.map { .written(items[...], version: $0) } ?? .unwritten(items[...]))
+            return version != nil
+        } catch let error as VikError where error.outcome == .notApplied {
+            try note(.unwritten(items[...]))
+            throw error
+        }
+    }
+
     /// Reads the next open steps from the record, as many as fit in a round.
     ///
     /// - Parameter positions: those of the steps that have not been read; each step that is read is removed.
-    private func nextRound(_ positions: inout Range<Int>) throws(CommandFailure) -> [UndoWriter.Item] {
-        var items: [UndoWriter.Item] = []
+    private func nextRound(_ positions: inout Range<Int>) throws(CommandFailure) -> [PlanWriter.Item] {
+        var items: [PlanWriter.Item] = []
         var bytes = 0
         while items.count < Self.stepsPerRound, bytes < Self.bytesPerRound, let position = positions.popFirst() {
-            let step = try record.nextStep()
+            var step = try record.nextStep()
+            // Only a reversal needs it.
+            step.replaced = nil
             guard record.journal.isOpen(position) else { continue }
             let isUncertain = record.journal.states[position] == .uncertain
-            items.append(UndoWriter.Item(position: position, step: step, isUncertain: isUncertain))
-            bytes += step.byteCount
+            items.append(PlanWriter.Item(position: position, step: step, isUncertain: isUncertain))
+            bytes += step.entryBytes
         }
         return items
     }
 
     /// Adds a result to the record, and reports it to the user.
-    private func note(_ result: UndoWriter.Result) throws {
+    private func note(_ result: PlanWriter.Result) throws {
         switch result {
         case .written(let batch, let version):
             try record.append(.written(batch.map(\.position), version: version))

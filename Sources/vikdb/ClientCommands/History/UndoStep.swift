@@ -36,13 +36,13 @@ struct UndoStep: Sendable {
     /// The version that the key must still have; 0 if it must not exist.
     let version: UInt64
     /// The value of that version, with which the step can be taken back.
-    let replaced: VikBytes?
+    var replaced: VikBytes?
 
-    /// The size of the key and both values.
-    var byteCount: Int {
+    /// At least what it adds to a log entry, which has the key in a condition and in an operation.
+    var entryBytes: Int {
+        let headerBytes = 32
         let valueBytes = value?.data.count ?? 0
-        let replacedBytes = replaced?.data.count ?? 0
-        return key.data.count + valueBytes + replacedBytes
+        return headerBytes + 2 * key.data.count + valueBytes
     }
 
     var action: UndoAction {

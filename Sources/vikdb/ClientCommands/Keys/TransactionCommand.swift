@@ -83,8 +83,8 @@ struct TransactionCommand: RemoteCommand {
         }
         guard !script.isTooLong else {
             throw CommandFailure(
-                "the transaction has more than \(WireLimits.maxOperationsPerCommand) conditions and operations, the "
-                    + "most that -max-txn-operations can allow; split it, or use vikdb import",
+                "a transaction holds \(WireLimits.maxOperationsPerCommand) conditions, as many operations in each branch, "
+                    + "and twice as many in all; split it, or use vikdb import",
                 status: ClusterStatus.rejected)
         }
         for warning in script.warnings { StandardError.warn("txn", warning) }

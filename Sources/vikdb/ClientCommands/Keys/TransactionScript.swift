@@ -70,7 +70,11 @@ package struct TransactionScript {
     }
 
     /// Whether it exceeds what any node accepts. The rest of the text is then not read.
-    var isTooLong: Bool { conditions.count + then.count + otherwise.count > WireLimits.maxOperationsPerCommand }
+    var isTooLong: Bool {
+        let limit = WireLimits.maxOperationsPerCommand
+        let total = conditions.count + then.count + otherwise.count
+        return max(conditions.count, then.count, otherwise.count) > limit || total > 2 * limit
+    }
 
     private mutating func warn(_ sentence: String) { warnings.append("line \(lineNumber): \(sentence)") }
 

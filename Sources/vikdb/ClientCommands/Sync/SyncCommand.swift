@@ -16,7 +16,7 @@ struct SyncCommand: RemoteCommand {
             prints each changed key, never a value, and then the vikdb undo that takes it back. It needs the rights \
             read and write, and the undo also needs history.
 
-            A transaction holds 8 MiB and 64 changed keys, or 500 if the nodes have -max-txn-operations 1000. If \
+            A transaction holds 1000 changed keys and 8 MiB, unless the nodes are older or allow less. If \
             someone else changes one of these keys meanwhile, nothing is written and the exit status is 2. Other keys \
             are not guarded, so run pipelines that may overlap under vikdb lock.
 
@@ -38,12 +38,12 @@ struct SyncCommand: RemoteCommand {
     @Flag(name: .both("dry-run"), help: "Only list the changes, and exit with 2 if there are any. Needs only read.")
     var isDryRun: Bool = false
 
-    @Flag(name: .both("trim"), help: "Drop one final LF or CRLF from each file.")
+    @Flag(name: .both("trim"), help: "Drop one final LF or CRLF from each file that is UTF-8 text.")
     var trims: Bool = false
 
     @Flag(
         name: .both("partial"),
-        help: "Use several transactions, and leave alone keys that change meanwhile. If interrupted, run it again.")
+        help: "Allow several transactions, and leave alone keys that change meanwhile. If interrupted, run it again.")
     var isPartial: Bool = false
 
     @OptionGroup var format: JSONFlags
@@ -87,6 +87,7 @@ struct SyncCommand: RemoteCommand {
     private func carryOut(_ plan: [SyncChange], _ writer: SyncWriter) async throws {
         if isDryRun {
             try writer.output.list(plan)
+            if !isPartial { try writer.warnIfTooLarge(plan) }
             throw CommandFailure("", status: ClusterStatus.conditionFailed)
         }
         if isPartial { try await writer.writeInParts(plan) } else { try await writer.writeAtomically(plan) }

@@ -1,5 +1,6 @@
 import FoundationEssentials
 import Glibc
+import VikClient
 import VikPlatform
 import VikWire
 
@@ -66,7 +67,7 @@ final class SyncDirectory {
             value.append(piece, count: count)
             try requireSize(name, value.count)
         }
-        if trims, value.last == UInt8(ascii: "\n") {
+        if trims, value.last == UInt8(ascii: "\n"), value.vikBytes.printableText != nil {
             value.removeLast()
             if value.last == UInt8(ascii: "\r") { value.removeLast() }
         }

@@ -1,51 +1,55 @@
 import FoundationEssentials
 import VikClient
-import VikWire
 
 /// Carries out the plan of a sync. It reads each file when it needs its value.
 struct SyncWriter {
-    /// No node can be set to allow more, since each change takes a condition and an operation.
-    private static let maxAtomicChanges: Int = WireLimits.maxOperationsPerCommand / 2
-
     let db: VikClient
     let directory: SyncDirectory
     let prefix: Data
     let output: SyncOutput
 
+    /// For a dry run.
+    func warnIfTooLarge(_ plan: [SyncChange]) throws(CommandFailure) {
+        if try wholeSteps(plan) == nil { StandardError.warn("sync", Self.tooLarge(plan.count).sentence) }
+    }
+
     /// Writes all changes in one transaction, or none.
     func writeAtomically(_ plan: [SyncChange]) async throws {
-        var remaining = plan[...]
-        let steps = try nextSteps(&remaining)
-        guard remaining.isEmpty else { throw Self.tooLarge(plan.count) }
-        let result: VikClient.TransactionResult
+        guard let steps = try wholeSteps(plan) else { throw Self.tooLarge(plan.count) }
+        let version: UInt64?
         do {
-            result = try await db.transaction(applying: steps)
+            version = try await PlanWriter(db: db).writeAtomically(steps)
         } catch let error as VikError where error.code == .tooLarge {
             throw Self.oversizedKey(error, among: steps) ?? Self.tooLarge(plan.count, error)
         } catch let error as VikError where error.outcome == .unknown {
             throw CommandFailure("\(error.message). Run the command again", status: ClusterStatus.unknown)
         }
-        guard result.succeeded else {
+        guard let version else {
             throw CommandFailure(
                 "a key changed after it was compared, so nothing was written; run the command again",
                 status: ClusterStatus.conditionFailed)
         }
-        try output.report(plan, writtenAt: result.version)
+        try output.report(plan, writtenAt: version)
     }
 
-    /// Writes the changes in several transactions, except for keys that have changed since they were compared.
+    /// Writes the changes in several transactions if need be, except for keys that have changed meanwhile.
     func writeInParts(_ plan: [SyncChange]) async throws {
         // Deletes go last, so that an interruption cannot leave a renamed file without any key.
         let changes = plan.filter { $0.action != .delete } + plan.filter { $0.action == .delete }
         var remaining = changes[...]
         do {
+            if let steps = try wholeSteps(changes), steps.count > 1,
+                let version = try await PlanWriter(db: db).writeWhole(steps)
+            {
+                return try output.report(changes, writtenAt: version)
+            }
             while !remaining.isEmpty {
                 let start = remaining.startIndex
                 let items = try zip(start..., nextSteps(&remaining)).map { position, step in
-                    UndoWriter.Item(position: position, step: step, isUncertain: false)
+                    PlanWriter.Item(position: position, step: step, isUncertain: false)
                 }
                 // One at a time, so that the first write to be reported is the earliest.
-                for batch in UndoWriter.batches(of: items) { try await write(batch, of: changes) }
+                for batch in PlanWriter.batches(of: items) { try await write(batch, of: changes) }
             }
         } catch {
             let failure = CommandFailure(error)
@@ -61,10 +65,10 @@ struct SyncWriter {
         }
     }
 
-    private func write(_ batch: UndoWriter.Batch, of changes: [SyncChange]) async throws {
+    private func write(_ batch: PlanWriter.Batch, of changes: [SyncChange]) async throws {
         var rejected: [UndoStep] = []
         do {
-            try await UndoWriter(db: db).write([batch]) { result in
+            try await PlanWriter(db: db).write([batch]) { result in
                 switch result {
                 case .written(let items, let version):
                     let isFirst = output.writtenCount == 0
@@ -80,18 +84,25 @@ struct SyncWriter {
         StandardError.writeProgress("vikdb sync: wrote \(output.writtenCount) of \(changes.count) changes")
     }
 
+    /// Nil if no node could take them in one transaction.
+    private func wholeSteps(_ plan: [SyncChange]) throws(CommandFailure) -> [UndoStep]? {
+        var remaining = plan[...]
+        let steps = try nextSteps(&remaining)
+        return remaining.isEmpty ? steps : nil
+    }
+
     /// Removes changes and reads their files, until no node could take another in the same transaction.
     private func nextSteps(_ changes: inout ArraySlice<SyncChange>) throws(CommandFailure) -> [UndoStep] {
         var steps: [UndoStep] = []
         var bytes = 0
-        while steps.count < Self.maxAtomicChanges, bytes < WireLimits.maxCommandPayloadBytes,
-            let change = changes.popFirst()
-        {
+        while let change = changes.first {
             let value = change.action == .delete ? nil : try directory.value(of: change.name).vikBytes
             let step = UndoStep(
                 key: (prefix + change.name).vikBytes, value: value, version: change.version, replaced: nil)
+            bytes += step.entryBytes
+            guard PlanWriter.fits(count: steps.count + 1, bytes: bytes) else { break }
             steps.append(step)
-            bytes += step.byteCount
+            changes.removeFirst()
         }
         return steps
     }
@@ -100,9 +111,9 @@ struct SyncWriter {
     private static func tooLarge(_ count: Int, _ rejection: VikError? = nil) -> CommandFailure {
         let cause = rejection.map { " The node responded: \($0.message)" } ?? ""
         return CommandFailure(
-            "the changes to \(UndoOutput.keys(count)) do not fit in one transaction, so nothing was written. One holds "
-                + "8 MiB and 64 keys, or 500 keys if the nodes have -max-txn-operations 1000. To use several, add "
-                + "-partial.\(cause)", status: ClusterStatus.rejected)
+            "the changes to \(UndoOutput.keys(count)) do not fit in one transaction, so none can be written. One holds "
+                + "1000 keys and 8 MiB, unless the nodes are older or allow less. To use several, add -partial. To stay "
+                + "atomic, see \"Larger directories\" in docs/reloading.md.\(cause)", status: ClusterStatus.rejected)
     }
 
     /// Names the key if a node has a lower limit for single keys or values, against which `-partial` does not help.

@@ -76,11 +76,21 @@ import VikWire
             failure?.status == .badRequest && failure?.message.contains(mention) == true, "\(failure?.message ?? "")")
     }
 
-    @Test func tooManyOperationsGet413NamingTheFlag() throws {
-        let many = Array(repeating: #"{"op":"get","key":"YQ=="}"#, count: 129).joined(separator: ",")
-        let failure = #expect(throws: HTTPFailure.self) { try Self.parsed(#"{"then":[\#(many)]}"#) }
+    @Test(
+        arguments: [
+            ([1_000, 1_000, 0], nil), ([1_000, 1_000, 1], "-max-txn-operations"), ([1_001, 0, 0], "too many elements"),
+            ([0, 0, 1_001], "too many elements"), ([0, 501, 500], "too many reads"),
+        ] as [([Int], String?)])
+    func transactionBeyondALimitGets413NamingIt(counts: [Int], mention: String?) throws {
+        let get = #"{"op":"get","key":"YQ=="}"#
+        let lists = zip([#"{"key":"YQ==","target":"version","value":1}"#, get, get], counts).map {
+            Array(repeating: $0, count: $1).joined(separator: ",")
+        }
+        let body = #"{"if":[\#(lists[0])],"then":[\#(lists[1])],"else":[\#(lists[2])]}"#
+        guard let mention else { return #expect(try Self.parsed(body).transaction.conditions.count == 1_000) }
+        let failure = #expect(throws: HTTPFailure.self) { try Self.parsed(body) }
         #expect(failure?.status == .contentTooLarge)
-        #expect(failure?.message.contains("-max-txn-operations") == true)
+        #expect(failure?.message.contains(mention) == true)
     }
 
     @Test func conditionsChooseTheBranchAndOnlyWritesNeedTheLeader() async throws {

@@ -19,7 +19,7 @@ from ._schedule import Claim, Policy
 from ._types import Entry
 from ._watch_reader import WatchReader
 
-# A read that is repeated once still ends within a fifth of the ttl. The size is the default of -max-txn-operations.
+# A read that is repeated once still ends within a fifth of the ttl. Nodes of 0.7 accept no larger batch by default.
 KEY_CHECKS = Policy(interval=1 / 10, silence=1 / 20, max_batch_size=128, failure="its key could not be read")
 CHANGED = "its key was changed or deleted"
 # A key is watched only after this, so that a lock that is held briefly opens no connection.

@@ -37,7 +37,7 @@ struct EtcdTransactionParser {
     /// Counts one comparison or operation, which follows `others` in its own list.
     private mutating func count(after others: Int) throws(HTTPFailure) {
         items += 1
-        guard others < limits.maxTransactionOperations, items <= Self.maxItems else {
+        guard others < limits.maxEtcdTransactionOperations, items <= Self.maxItems else {
             throw .etcd(.invalidArgument, "etcdserver: too many operations in txn request")
         }
     }

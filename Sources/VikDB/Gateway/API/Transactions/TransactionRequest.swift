@@ -60,6 +60,9 @@ package struct TransactionRequest: Equatable {
         guard !conditions.isEmpty || !then.items.isEmpty || !otherwise.items.isEmpty else {
             throw .malformed("the transaction is empty: it has neither conditions nor operations")
         }
+        guard then.reads.count + otherwise.reads.count <= GatewayLimits.transactionList.value else {
+            throw .tooLarge("the two branches together have too many reads", GatewayLimits.transactionList)
+        }
         guard transaction.encodedBytes <= WireLimits.maxEntryPayloadBytes else {
             throw .tooLarge("the transaction has too many bytes of keys and values", limits.batch)
         }
@@ -85,7 +88,7 @@ private struct TransactionParser {
         var conditions: [Transaction.Condition] = []
         try reader.beginArray(bytes)
         while try reader.nextElement(after: conditions.count, in: bytes) {
-            try take("\"if\"")
+            try take("\"if\"", after: conditions.count)
             conditions.append(try condition(at: conditions.count, &reader, bytes))
         }
         return conditions
@@ -97,18 +100,21 @@ private struct TransactionParser {
         var side = TransactionRequest.Side()
         try reader.beginArray(bytes)
         while try reader.nextElement(after: side.items.count, in: bytes) {
-            try take("\"\(name)\"")
+            try take("\"\(name)\"", after: side.items.count)
             try operation("\"\(name)\"[\(side.items.count)]", into: &side, &reader, bytes)
         }
         return side
     }
 
     /// Counts one more condition or operation in the list `name`.
-    private mutating func take(_ name: String) throws(HTTPFailure) {
+    private mutating func take(_ name: String, after others: Int) throws(HTTPFailure) {
         count += 1
         guard count <= limits.maxTransactionOperations else {
             throw .tooLarge(
                 "with \(name) the transaction has too many conditions and operations", limits.transaction)
+        }
+        guard others < GatewayLimits.transactionList.value else {
+            throw .tooLarge("\(name) has too many elements", GatewayLimits.transactionList)
         }
     }
 

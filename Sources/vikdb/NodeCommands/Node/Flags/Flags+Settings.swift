@@ -80,7 +80,10 @@ extension Flags {
         settings.gateway.forwardsWrites = api.forwardWrites
         settings.gateway.servesEtcdRoutes = api.etcdRoutes
         settings.gateway.limits.maxBatchPairs = limits.maxBatchPairs
-        settings.gateway.limits.maxTransactionOperations = limits.maxTransactionOperations
+        if let count = limits.maxTransactionOperations {
+            settings.gateway.limits.maxTransactionOperations = count
+            settings.gateway.limits.maxEtcdTransactionOperations = count
+        }
         settings.gateway.limits.idempotencyMemory.maxKeys = UInt32(limits.maxIdempotencyKeys)
         settings.gateway.limits.maxBatchBytes = limits.maxBatchBytes
         settings.gateway.limits.maxRangeLimit = limits.maxRangeLimit

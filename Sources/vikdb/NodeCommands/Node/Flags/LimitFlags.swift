@@ -26,9 +26,14 @@ struct LimitFlags: ParsableArguments {
     var maxBatchBytes: Int = GatewayLimits().maxBatchBytes
 
     @Option(
-        number: "max-txn-operations", in: 1...WireLimits.maxOperationsPerCommand, valueName: "count",
-        help: "Maximum conditions and operations per transaction.")
-    var maxTransactionOperations: Int = GatewayLimits().maxTransactionOperations
+        name: .both("max-txn-operations"),
+        help: .value(
+            "count",
+            "Maximum conditions and operations per transaction, of which one list may have 1000. Under /v3 it applies "
+                + "to each list, and defaults to 128. From 1 to 2000.",
+            default: "\(GatewayLimits().maxTransactionOperations)"),
+        transform: FlagValues.number(1...GatewayLimits().maxTransactionOperations))
+    var maxTransactionOperations: Int?
 
     @Option(
         number: "max-range-limit", in: 1...1_000_000, valueName: "items",

@@ -1,7 +1,10 @@
 import VikClient
+import VikWire
 
-/// Writes the steps of an undo or a partial sync, each only if its key is still as the plan found it.
-struct UndoWriter: Sendable {
+/// Writes the steps of an undo or a sync, each only if its key is still as the plan found it.
+///
+/// Callers try a whole plan with ``writeWhole(_:)``, and fall back on ``batches(of:)``.
+struct PlanWriter: Sendable {
     /// A step that has no result yet.
     struct Item: Sendable {
         let position: Int
@@ -20,12 +23,43 @@ struct UndoWriter: Sendable {
         case unwritten(Batch)
     }
 
-    /// Each key takes a condition and an operation, of which a node allows 128 by default.
+    /// Each key takes a condition and an operation, of which a node of 0.7 allows 128 by default.
     private static let keysPerTransaction: Int = 64
     /// A node may be set to accept less. A transaction that it rejects as too large is divided.
     private static let bytesPerTransaction: Int = 512 << 10
 
     let db: VikClient
+
+    /// Whether a node with default flags accepts this many steps, with this sum of ``UndoStep/entryBytes``, at once.
+    static func fits(count: Int, bytes: Int) -> Bool {
+        count <= WireLimits.maxOperationsPerCommand && bytes <= WireLimits.maxCommandPayloadBytes
+    }
+
+    /// Writes all steps in one transaction, or none.
+    ///
+    /// - Returns: its version; nil if one of the keys has changed.
+    func writeAtomically(_ steps: [UndoStep]) async throws -> UInt64? {
+        let result = try await db.transaction(if: steps.map { .version(of: $0.key, .equal, $0.version) }) {
+            operations in
+            for step in steps {
+                if let value = step.value {
+                    operations.put(step.key, value)
+                } else {
+                    operations.delete(step.key)
+                }
+            }
+        }
+        return result.succeeded ? result.version : nil
+    }
+
+    /// - Returns: the version; nil if nothing was written, and smaller transactions may do better.
+    func writeWhole(_ steps: [UndoStep]) async throws -> UInt64? {
+        do {
+            return try await writeAtomically(steps)
+        } catch let error as VikError where error.code == .tooLarge && steps.count > 1 {
+            return nil
+        }
+    }
 
     /// Divides items among transactions, in order. An item that exceeds the size limit by itself gets its own.
     static func batches(of items: [Item]) -> [Batch] {
@@ -33,9 +67,7 @@ struct UndoWriter: Sendable {
         var start = 0
         var bytes = 0
         for (position, item) in items.enumerated() {
-            // The key is sent twice: in the condition and in the operation.
-            let valueBytes = item.step.value?.data.count ?? 0
-            let size = 2 * item.step.key.data.count + valueBytes
+            let size = item.step.entryBytes
             let keyCount = position - start
             let isFull = keyCount == keysPerTransaction || bytes + size > bytesPerTransaction
             if keyCount > 0, isFull {
@@ -94,13 +126,7 @@ struct UndoWriter: Sendable {
     ///
     /// - Returns: nil if the batch must be divided.
     private func attempt(_ batch: Batch) async throws -> Result? {
-        let result: VikClient.TransactionResult
-        do {
-            result = try await db.transaction(applying: batch.map(\.step))
-        } catch let error as VikError where error.code == .tooLarge && batch.count > 1 {
-            return nil
-        }
-        if result.succeeded { return .written(batch, version: result.version) }
+        if let version = try await writeWhole(batch.map(\.step)) { return .written(batch, version: version) }
         guard batch.count == 1, let item = batch.first else { return nil }
         // The key has changed, but perhaps only because an earlier run wrote this very step.
         guard item.isUncertain, let version = try await versionIfWritten(item.step) else { return .conflict(batch) }
@@ -119,20 +145,5 @@ struct UndoWriter: Sendable {
         let expires = entry.expiresIn != nil || entry.lease != nil
         guard entry.value == step.value, !expires else { return nil }
         return entry.version
-    }
-}
-
-extension VikClient {
-    /// Writes all steps if none of their keys has changed, and otherwise nothing.
-    func transaction(applying steps: [UndoStep]) async throws -> TransactionResult {
-        try await transaction(if: steps.map { .version(of: $0.key, .equal, $0.version) }) { operations in
-            for step in steps {
-                if let value = step.value {
-                    operations.put(step.key, value)
-                } else {
-                    operations.delete(step.key)
-                }
-            }
-        }
     }
 }

@@ -1186,6 +1186,10 @@ paths:
       operationId: getRaw
       tags: [keys]
       summary: Read a key, with its value as the body
+      description: |
+        A path that ends with an unescaped slash reads all keys with that prefix instead, as one JSON object, for up to
+        10,000 keys and 8 MiB. Its `ETag` is a digest and no version, and `until` does not apply. A key or value that is
+        not UTF-8 returns 409.
       parameters: *readKeyParameters
       responses:
         "200":
@@ -1213,12 +1217,16 @@ paths:
             application/octet-stream:
               schema: {type: string, format: binary}
               example: my-value
+            application/json:
+              schema: {type: object, additionalProperties: {type: string}}
+              example: {config/db: pg1, config/mode: live}
         "304": {$ref: "#/components/responses/NotModified"}
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthorized"}
         "403": {$ref: "#/components/responses/Forbidden"}
         "404": {$ref: "#/components/responses/KeyNotFound"}
         "408": {$ref: "#/components/responses/BodyTooSlow"}
+        "409": {$ref: "#/components/responses/Conflict"}
         "410": {$ref: "#/components/responses/BeforeHistory"}
         "412": {$ref: "#/components/responses/PreconditionFailed"}
         "413": {$ref: "#/components/responses/TooLarge"}
@@ -1242,6 +1250,7 @@ paths:
         "403": {$ref: "#/components/responses/NoBody"}
         "404": {$ref: "#/components/responses/NoBody"}
         "408": {$ref: "#/components/responses/NoBody"}
+        "409": {$ref: "#/components/responses/NoBody"}
         "410": {$ref: "#/components/responses/NoBody"}
         "412": {$ref: "#/components/responses/NoBodyPreconditionFailed"}
         "413": {$ref: "#/components/responses/NoBody"}

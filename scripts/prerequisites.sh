@@ -14,8 +14,8 @@ fi
 
 # The package of each case of OutsideProgram, in Tests/VikTestSupport.
 declare -rA test_programs=(
-    [curl]=curl [git]=git [ip]=iproute2 [jq]=jq [nft]=nftables [nginx]=nginx-light [openssl]=openssl [pkill]=procps
-    [prometheus]=prometheus [python3]=python3 [rclone]=rclone
+    [curl]=curl [git]=git [ip]=iproute2 [jq]=jq [nft]=nftables [nginx]=nginx-light [node]=nodejs [openssl]=openssl
+    [pkill]=procps [prometheus]=prometheus [python3]=python3 [rclone]=rclone
 )
 
 need_test_programs() {

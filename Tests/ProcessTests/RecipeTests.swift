@@ -4,7 +4,7 @@ import VikTestSupport
 
 extension ProcessTests {
     /// Runs the blocks of docs/recipes.md in order, in one shell, and compares their output with the page.
-    @Suite(.needs(.curl, .git, .jq, .nginx, .pkill)) struct RecipeTests {
+    @Suite(.needs(.curl, .git, .jq, .nginx, .node, .pkill)) struct RecipeTests {
         private struct Block {
             var script = ""
             var output = ""

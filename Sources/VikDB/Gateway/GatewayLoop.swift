@@ -42,6 +42,7 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
     private struct Sinks {
         let writes: ReplySink<WriteOutcome>
         let reads: ReplySink<ReadOutcome>
+        let folders: ReplySink<FolderOutcome>
         let catchUps: ReplySink<ReadOutcome>
         let changes: ReplySink<AdminOutcome>
         let reports: ReplySink<ReportOutcome>
@@ -81,6 +82,7 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
     private var bodies: Quota<Int>
     private var answers: Quota<Int>
     private var pages: PageQueue
+    private var folders: FolderQueue
     private var catchUps = CatchUpQueue()
     private let abandoned = AbandonedRequests()
     /// Some clients close their side right after a request and still wait for the response. One that does so at least
@@ -114,6 +116,7 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
         bodies = Quota(limit: options.maxCollectedBytes)
         answers = Quota(limit: options.maxUnsentBytes)
         pages = PageQueue(limit: options.maxPages)
+        folders = FolderQueue(limit: options.maxPages)
         feed = ChangeFeed(eventLoop: eventLoop, service: service, options)
         turns = TurnScheduler(eventLoop: eventLoop, service: service)
     }
@@ -142,7 +145,8 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
             writes: sink { [self] reply in
                 connection(awaiting: reply.requestID)?.complete(reply)
                 return if case .written = reply.outcome { true } else { false }
-            }, reads: sink { $0.complete($1) }, catchUps: sink { $0.complete(catchingUp: $1) },
+            }, reads: sink { $0.complete($1) }, folders: sink { $0.complete($1) },
+            catchUps: sink { $0.complete(catchingUp: $1) },
             changes: sink { $0.complete($1) }, reports: sink { $0.complete($1) },
             backups: sink { [self] reply in
                 if let connection = connection(awaiting: reply.requestID) {
@@ -300,6 +304,11 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
                 if hasWaited, slots[slot].connection?.hasGivenUp == true { noteInputClosed(slot: slot) }
                 service.read(query, options, for: $0)
             }
+        case .readFolder(let query, _):
+            let requestID = nextRequestID(slot: slot)
+            if let read = folders.add(requestID, for: query, token: token(of: slot), of: source(of: slot)) {
+                begin(read)
+            }
         case .administer(let request, let forwards, let stamp, _):
             service.administer(
                 request, forwards: forwards, stamp: stamp,
@@ -316,6 +325,17 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
             try feed.add(request, for: connection, slot: slot, of: source(of: slot))
             connection.markAsLongPoll()
         }
+    }
+
+    private func begin(_ read: FolderQueue.Read) {
+        let scan = FolderScan(query: read.query, token: read.token, service: service, eventLoop: eventLoop) {
+            [self, waiting = sinks.folders] outcome in
+            waiting.deliver(read.requests.map { Reply(requestID: $0, outcome: outcome) })
+            eventLoop.execute { [self] in
+                if let next = folders.finish(read, isAwaited: { slot(of: $0) != nil }) { begin(next) }
+            }
+        }
+        scan.start()
     }
 
     /// Starts the one linearizable read that the requests in the ``CatchUpQueue`` share.

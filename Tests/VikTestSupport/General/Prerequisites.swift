@@ -5,7 +5,7 @@ import Testing
 ///
 /// `scripts/prerequisites.sh` has the package of each.
 package enum OutsideProgram: String, Sendable {
-    case curl, git, ip, jq, nft, nginx, openssl, pkill, prometheus, python3, rclone
+    case curl, git, ip, jq, nft, nginx, node, openssl, pkill, prometheus, python3, rclone
 
     fileprivate var isInstalled: Bool {
         let path = getenv("PATH").map { String(cString: $0) } ?? ""

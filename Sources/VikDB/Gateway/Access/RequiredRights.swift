@@ -12,6 +12,7 @@ extension Rights {
         case .respond, .report, .catchUp: return nil
         case .write(let proposal, _): return missing(for: proposal)
         case .query(let query, _, _, _): return missing(for: query)
+        case .readFolder(let query, _): return missing(for: query.page())
         case .watch(let request, _, _): return request.filter.ranges.firstResult(missing(toRead:))
         case .administer, .backUp: return Self.administering
         }

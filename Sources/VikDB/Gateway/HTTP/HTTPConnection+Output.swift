@@ -19,6 +19,10 @@ extension HTTPConnection {
         advance { request throws(HTTPFailure) in try request.step(after: outcome) }
     }
 
+    func complete(_ outcome: FolderOutcome) {
+        advance { request throws(HTTPFailure) in try request.step(after: outcome) }
+    }
+
     func complete(catchingUp outcome: ReadOutcome) {
         if isCheckingToken { return checkToken(afterCatchingUp: outcome) }
         if let slot { loop.releaseBody(slot: slot) }
@@ -112,20 +116,25 @@ extension HTTPConnection {
         guard case .respond(let framing) = report(.answer(closes: closes)) else { return close() }
         if let client { request?.audit(by: client, response.status, because: reason) }
         if let timer, let request { loop.note(timer, request.method, request.endpoint, response.status) }
-        var bytes = response.encoded(framing, loop.commonFields, allowing: allowedOrigin)
+        let sendsBodyApart = response.hasSharedBody && !framing.omitsBody
+        let bytes = sendsBodyApart ? response.body : encoded(response, framing)
         guard let slot else { return close() }
-        let isHeld = hold(bytes, slot: slot)
-        if !isHeld {
-            let shorter = withoutValues?() ?? self.response(to: .tooManyAnswers)
-            bytes = shorter.encoded(framing, loop.commonFields, allowing: allowedOrigin)
+        if hold(bytes, slot: slot) {
+            if sendsBodyApart { write(encoded(response, ResponseFraming(framing.connection, omitsBody: true))) }
+            write(bytes)
+        } else {
+            write(encoded(withoutValues?() ?? self.response(to: .tooManyAnswers), framing))
         }
-        write(bytes)
         if framing.connection == .close { return linger() }
         request = nil
         isRejectedWrite = false
         dialect = .native
         allowedOrigin = nil
         dropBody()
+    }
+
+    private func encoded(_ response: Response, _ framing: ResponseFraming) -> ByteBuffer {
+        response.encoded(framing, loop.commonFields, allowing: allowedOrigin)
     }
 
     /// Sends part of a response, and requests the next part once the kernel has accepted this one.
@@ -140,7 +149,7 @@ extension HTTPConnection {
         if isFirst, var head = request?.head(at: index) {
             head.extent = isHTTP10 ? .untilClose : .chunked
             let framing = dialect.streamFraming(isHTTP10: isHTTP10)
-            write(head.encoded(framing, loop.commonFields, allowing: allowedOrigin))
+            write(encoded(head, framing))
         }
         if !exchange.omitsBody {
             let bytes = dialect.framed(part, isLast: isLast, isHTTP10: isHTTP10)

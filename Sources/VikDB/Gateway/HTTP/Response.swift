@@ -53,6 +53,8 @@ package struct Response {
         indirect case document(Document)
         /// A raw value, read at this applied index.
         case bytes(LogIndex)
+        /// The JSON object of a folder, read at this applied index.
+        case folder(LogIndex)
         /// A backup of the state at this index, or log entries that were read at it.
         case backup(LogIndex)
         /// A stream of change lines, which proxies must not buffer.
@@ -88,6 +90,9 @@ package struct Response {
         self.status = status
         body = json.bytes
     }
+
+    /// Whether many clients may get this body, so that it is not copied for each.
+    var hasSharedBody: Bool { if case .folder = content { status == .ok } else { false } }
 
     /// Head and body, ready to be sent.
     ///
@@ -145,9 +150,11 @@ package struct Response {
         case .document(let document):
             head.write(string: "Content-Type: \(document.mediaType)\r\nX-Content-Type-Options: nosniff\r\n")
             head.write(string: "Referrer-Policy: no-referrer\r\nContent-Security-Policy: \(Self.pagePolicy)\r\n")
-        case .bytes:
+        case .bytes, .folder:
+            head.write(
+                hasSharedBody ? "Content-Type: application/json\r\n" : "Content-Type: application/octet-stream\r\n")
             // A value may be a web page, which must not run with this server's origin.
-            head.write("Content-Type: application/octet-stream\r\nX-Content-Type-Options: nosniff\r\n")
+            head.write("X-Content-Type-Options: nosniff\r\n")
             head.write("Content-Security-Policy: default-src 'none'; sandbox\r\n")
         case .changes(let format):
             switch format {
@@ -165,7 +172,7 @@ package struct Response {
     /// A 304 has these fields too, so that a cache updates the ones that it has stored.
     private func writeFieldsForCaches(to head: inout TextWriter, _ common: CommonFields) {
         switch content {
-        case .bytes(let index):
+        case .bytes(let index), .folder(let index):
             head.writeField("Vik-Index", index.rawValue)
             writeExpiration(to: &head)
             head.write(bytes: common.rawBytes)

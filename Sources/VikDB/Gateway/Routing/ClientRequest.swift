@@ -21,6 +21,7 @@ final class ClientRequest {
         case writing(then: RequestStep.Continuation<Written>)
         /// - isStale: whether the read allows a stale state.
         case reading(isStale: Bool, then: RequestStep.Continuation<Served<QueryResult>>)
+        case readingFolder(then: RequestStep.Continuation<FolderObject>)
         case administering(then: RequestStep.Continuation<AdminOutcome>)
         case awaitingReport(then: RequestStep.Continuation<ReportOutcome>)
         indirect case watching(head: Response?, then: RequestStep.Continuation<WatchResult>)
@@ -156,6 +157,7 @@ final class ClientRequest {
             hasActed = true
             if context.mayBeForwarded || context.isIdempotent { retries = WriteRetries(proposal, at: context.host.now) }
         case .query(_, let options, _, let then): state = .reading(isStale: options.consistency == .stale, then: then)
+        case .readFolder(_, let then): state = .readingFolder(then: then)
         case .administer(_, _, _, let then):
             state = .administering(then: then)
             hasActed = true
@@ -211,6 +213,17 @@ final class ClientRequest {
             let visible = try access?.filter(result) ?? result
             return try proceed(to: then(Served(value: visible, index: index), context))
         case .notServed(let rejection): throw failure(ofRead: rejection)
+        }
+    }
+
+    func step(after outcome: FolderOutcome) throws(HTTPFailure) -> RequestStep {
+        guard case .readingFolder(let then) = state else { throw .unexpectedResult }
+        // Also before a failure, which may name a key.
+        if try currentAccess()?.confirm(isRepeatable: true) == .needsCatchUp { return catchUpToRetakeLastStep() }
+        switch outcome {
+        case .served(let folder): return try proceed(to: then(folder, context))
+        case .notServed(let rejection): throw failure(ofRead: rejection)
+        case .failed(let failure): throw failure
         }
     }
 

@@ -48,7 +48,8 @@ enum EndpointTable {
         },
         Endpoint("/raw/:key", reading, .token, .read, .takesConsistency, preconditions: .ofOneKey) {
             name, query, _ throws(HTTPFailure) in
-            try GetHandler(key: try RequestTarget.key(asItIs: name), query: query, isRaw: true)
+            if let prefix = try RequestTarget.folder(name) { return try FolderHandler(prefix: prefix, query: query) }
+            return try GetHandler(key: try RequestTarget.key(asItIs: name), query: query, isRaw: true)
         },
         Endpoint("/raw/:key", [.post], .token, .write, [.isForwarded, .hasParameters], preconditions: .ofOneKey) {
             name, query, _ throws(HTTPFailure) in

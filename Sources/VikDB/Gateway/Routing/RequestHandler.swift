@@ -53,6 +53,7 @@ indirect enum RequestStep {
     case write(Proposal, then: Continuation<Written>)
     /// Continues only if the read was served.
     case query(Query, ReadOptions, isLarge: Bool, then: Continuation<Served<QueryResult>>)
+    case readFolder(FolderQuery, then: Continuation<FolderObject>)
     case administer(AdminRequest, forwards: Bool, stamp: AuthorizationStamp = .none, then: Continuation<AdminOutcome>)
     case report(PeerRequest.Subject, of: String, then: Continuation<ReportOutcome>)
     /// Streams changes after `head`, or continues once a long poll has ended.

@@ -63,6 +63,12 @@ package enum RequestTarget {
         return try checked(PercentDecoding.decode(name)!)
     }
 
+    /// The prefix that a path after `/raw/` names; nil unless it ends with a slash.
+    static func folder(_ name: Span<UInt8>) throws(HTTPFailure) -> [UInt8]? {
+        guard !name.isEmpty, name[name.count - 1] == UInt8(ascii: "/") else { return nil }
+        return try checked(key(asItIs: name.extracting(droppingLast: 1)) + [UInt8(ascii: "/")])
+    }
+
     private static func checked(_ key: [UInt8]) throws(HTTPFailure) -> [UInt8] {
         guard key.count <= GatewayLimits.readKey.value else {
             throw .tooLarge("the key is \(key.count) bytes", GatewayLimits.readKey)

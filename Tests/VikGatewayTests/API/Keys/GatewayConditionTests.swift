@@ -190,7 +190,8 @@ import VikTestSupport
     }
 
     @Test(arguments: [
-        ("PUT", "/raw/", 400), ("GET", "/raw/a//b", 400), ("GET", "/raw/a/", 400), ("GET", "/raw/../a", 400),
+        ("PUT", "/raw/", 400), ("GET", "/raw/a//b", 400), ("PUT", "/raw/a/", 400), ("DELETE", "/raw/a/", 400),
+        ("GET", "/raw/", 400), ("GET", "/raw/a//", 400), ("GET", "/raw/../a", 400),
         ("GET", "/raw/a/%2E", 400), ("GET", "/raw/%2e%2E/a", 400), ("GET", "/raw/%zz", 400), ("POST", "/raw/a", 405),
         ("GET", "/raw/...", 404), ("GET", "/raw/%2F", 404), ("GET", "/raw", 404),
         ("GET", "/raw/" + String(repeating: "a", count: 4_097), 413),

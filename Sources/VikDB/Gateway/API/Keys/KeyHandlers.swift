@@ -78,12 +78,9 @@ final class GetHandler: RequestHandler {
     private var parameters = ReadParameters()
     /// Whether the response is the value itself.
     let isRaw: Bool
-    /// How many seconds the client waits for the value to change.
-    private var wait: UInt16 = 0
+    private var wait = LongPoll()
     /// Whether it also waits for a missing key to appear.
     private var awaitsKey = false
-    /// The tick at which the wait ends, once it has begun.
-    private var deadline: GatewayInstant?
     private var at: HistoryPoint?
 
     init(key: [UInt8], query: Span<UInt8>, isRaw: Bool) throws(HTTPFailure) {
@@ -93,15 +90,15 @@ final class GetHandler: RequestHandler {
         var names = QueryParameters(ReadParameters.names + ["wait", "until", "at"])
         while let parameter = try names.next(in: query) {
             switch parameter.name {
-            case "wait": wait = UInt16(try WatchRequest.duration(parameter).seconds)
+            case "wait": try wait.note(parameter)
             case "until" where parameter.value.span.isEqual(to: "exists"): awaitsKey = true
             case "until": throw .malformed("parameter \"until\" is unknown, expected \"exists\"")
             case "at": at = try HistoryPoint(parameter)
             default: try parameters.note(parameter)
             }
         }
-        if at != nil, wait > 0 { throw .malformed("the past does not change, expected either \"at\" or \"wait\"") }
-        if awaitsKey, wait == 0 { throw .malformed("\"until\" needs \"wait\", as in ?wait=30&until=exists") }
+        try wait.check(at: at)
+        if awaitsKey, !wait.hasTimeLeft { throw .malformed("\"until\" needs \"wait\", as in ?wait=30&until=exists") }
     }
 
     var subject: AuditRecord.Subject? { .key(key) }
@@ -115,20 +112,9 @@ final class GetHandler: RequestHandler {
     ///
     /// - Parameter isFinal: whether that read ends the request. A key that is awaited may only have been deleted again.
     private func awaitChange(after index: LogIndex, isFinal: Bool, _ context: RequestContext) -> RequestStep {
-        var request = WatchRequest()
-        request.filter = WatchFilter(keys: [key])
-        request.isKeysOnly = true
-        request.format = .elements
-        request.since = index
-        request.wait = .seconds(Int(wait))
-        request.isHint = true
-        let deadline = deadline ?? context.host.now + .seconds(Int(wait))
+        let request = wait.begin(WatchFilter(keys: [key]), after: index, at: context.host.now)
         return .watch(request, head: nil) { [self] changes, context in
-            // The read that follows may wait again for the remaining time, which is rounded up to seconds.
-            let hasTimedOut = changes.lines.readableBytes == 0
-            let left: GatewayDuration = isFinal || hasTimedOut ? .zero : deadline - min(deadline, context.host.now)
-            self.deadline = deadline
-            wait = UInt16((left.milliseconds + 999) / 1_000)
+            if isFinal { wait = LongPoll() } else { wait.end(with: changes, at: context.host.now) }
             // Many clients may be woken at the same moment, so the read waits in the page queue like a large one.
             return .read(.get(key, isLarge: true), ReadOptions(.stale, minIndex: changes.id), then: respond)
         }
@@ -137,14 +123,14 @@ final class GetHandler: RequestHandler {
     private func respond(to read: Served<StoredValue?>, _ context: RequestContext) throws(HTTPFailure) -> RequestStep {
         let index = read.index
         guard let found = read.value else {
-            if awaitsKey, wait > 0 { return awaitChange(after: index, isFinal: false, context) }
+            if awaitsKey, wait.hasTimeLeft { return awaitChange(after: index, isFinal: false, context) }
             var failure = HTTPFailure(.keyNotFound, "key not found")
             failure.hint = RequestTarget.hint(on: context.origin.target)
             throw failure
         }
         switch context.preconditions.answer(for: found.version) {
         case .whole: return .respond(isRaw ? .raw(found, index: index) : .value(found, index: index))
-        case .notModified where wait > 0: return awaitChange(after: index, isFinal: true, context)
+        case .notModified where wait.hasTimeLeft: return awaitChange(after: index, isFinal: true, context)
         case .notModified: return .respond(.notModified(found, isRaw ? .bytes(index) : .json))
         case .failed: throw context.preconditions.failure(at: found.version)
         }

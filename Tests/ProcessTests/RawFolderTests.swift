@@ -1,0 +1,86 @@
+import Testing
+import VikTestSupport
+
+extension ProcessTests {
+    /// `GET /raw/PREFIX/`.
+    @Suite(.needs(.curl, .jq, .python3)) struct RawFolderTests {
+        /// Shell functions. `fill` stores that many empty values under a prefix.
+        private static let functions = #"""
+            put() { vikdb put "$@" >/dev/null; }
+            get() { curl -s "$VIKDB_ENDPOINTS/raw/$@"; }
+            status() { get "$@" -o body -w '%{http_code}\n'; }
+            tag() { get "$1" -I | sed -n 's/^ETag: \(.*\)\r/\1/p'; }
+            fill() { jq -nc "range($2) | {key: \"$1\(.)\" | @base64, value: \"\"}" | vikdb import - >/dev/null; }
+            await_waiters() {
+                until curl -s $VIKDB_ENDPOINTS/metrics | grep -qx "vikdb_watchers $1"; do sleep 0.05; done
+            }
+
+            """#
+
+        private func expect(
+            _ script: String, prints lines: String..., sourceLocation: SourceLocation = #_sourceLocation
+        ) throws {
+            let node = try SingleNode()
+            defer { extendLifetime(node) }
+            let run = try CommandShell(node).run(Self.functions + script)
+            #expect(run.output == lines.joined(separator: "\n") + "\n", "\(run.errors)", sourceLocation: sourceLocation)
+        }
+
+        @Test func folderIsTheObjectThatTheWatchCommandPrints() throws {
+            try expect(
+                #"""
+                get c/; put c other; put c0 other; put c/ marker; before=$(vikdb put c/d/e ''); put 'c/"é' 😀
+                python3 -c 'print(*map(chr, range(128)))' | put c/all -file -
+                get c/ | cmp - <(vikdb watch -state c/ -limit 1) && get "c/?at=$before"; get c%2F; echo
+                """#, prints: "{}", #"{"c/":"marker","c/d/e":""}"#, "marker")
+        }
+
+        @Test func tagChangesExactlyWhenTheObjectDoes() throws {
+            try expect(
+                #"""
+                put c/a 1; known="If-None-Match: $(tag c/)"
+                put c/a 1; status c/ -H "$known"; put c/b 1; status c/ -H "$known"
+                vikdb delete c/b; status 'c/?wait=1' -H "$known"; status c/ -H 'If-Match: "1"'
+                """#, prints: "304", "200", "304", "412")
+        }
+
+        @Test func waitersOutlastWritesThatChangeNothingAndSeeAnExpiry() throws {
+            try expect(
+                #"""
+                put c/a 1; known="If-None-Match: $(tag c/)"
+                for n in $(seq 20); do get 'c/?wait=100' -H "$known" >got$n & done
+                await_waiters 20; put c/a 1 -ttl 1; wait; cat got* | uniq -c | xargs
+                """#, prints: "20 {}")
+        }
+
+        @Test func folderThatIsTooLargeOrNotTextIsAnError() throws {
+            try expect(
+                #"""
+                fill a/ 10000; get a/ | jq length; put a/x ''; status a/; grep -c '10000 keys.*/kv/range' body
+                large() { yes | head -c 1000000 | put b/$1 -file -; }
+                for n in $(seq 8); do large $n; done; status b/; large 9; status b/
+                printf '\377' | put c/logo -file -; status c/; grep -c 'c/logo.*/kv/range' body
+                """#, prints: "10000", "413", "1", "200", "413", "409", "1")
+        }
+
+        @Test(.needsReleaseBuild) func folderIsWholeAmongVeryManyDeletedKeys() throws {
+            try expect(
+                #"""
+                fill c/m 120000; vikdb delete -prefix c/m >/dev/null; put c/a 1; last=$(vikdb put c/z 2)
+                get c/; get "c/?at=$last"
+                """#, prints: #"{"c/a":"1","c/z":"2"}"#, #"{"c/a":"1","c/z":"2"}"#)
+        }
+
+        @Test func rightsMustCoverThePrefixAndLastUntilTheResponse() throws {
+            try expect(
+                #"""
+                export VIKDB_TOKEN=$(vikdb token create admin -allow admin); known="If-None-Match: $(tag c/d/)"
+                reader="Authorization: Bearer $(vikdb token create reader -allow read:c/d/)"
+                status 'c/d/?wait=100' -H "$reader" -H "$known" >waited & await_waiters 1
+                vikdb token mode enforce >/dev/null
+                for path in c/d/ c/ 'c/d/?at=2'; do status $path -H "$reader"; done
+                vikdb token delete reader >/dev/null; put c/d/secret 1; wait; cat waited
+                """#, prints: "200", "403", "403", "401")
+        }
+    }
+}

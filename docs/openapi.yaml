@@ -700,6 +700,7 @@ paths:
         - $ref: "#/components/parameters/Start"
         - $ref: "#/components/parameters/At"
         - $ref: "#/components/parameters/KeysOnly"
+        - $ref: "#/components/parameters/Lifetimes"
         - $ref: "#/components/parameters/Limit"
         - $ref: "#/components/parameters/Encoding"
         - $ref: "#/components/parameters/Consistency"
@@ -788,6 +789,7 @@ paths:
         - $ref: "#/components/parameters/Start"
         - $ref: "#/components/parameters/At"
         - $ref: "#/components/parameters/KeysOnly"
+        - $ref: "#/components/parameters/Lifetimes"
         - $ref: "#/components/parameters/Limit"
         - $ref: "#/components/parameters/Encoding"
         - $ref: "#/components/parameters/Consistency"
@@ -2438,6 +2440,11 @@ components:
       in: query
       description: One key, encoded like `prefix`.
       schema: {$ref: "#/components/schemas/Bound"}
+    Lifetimes:
+      name: lifetimes
+      in: query
+      description: Also counts it as a change that a key starts or ceases to be permanent, as by a touch.
+      schema: {type: boolean, default: false}
     KeysOnly:
       name: keys_only
       in: query
@@ -3038,6 +3045,9 @@ components:
         op: {enum: [put, delete]}
         value: {$ref: "#/components/schemas/Value"}
         version: {$ref: "#/components/schemas/Version"}
+        touched:
+          allOf: [{$ref: "#/components/schemas/Index"}]
+          description: With `lifetimes`, the index of a touch, which `time` and `token` then describe.
         expires: {type: boolean, description: Present if the key had a time to live.}
         lease: {$ref: "#/components/schemas/LeaseID"}
         time: {type: string, format: date-time, description: By the leader's clock; absent if it is not known.}

@@ -35,6 +35,9 @@ extension VikClient {
         public let expires: Bool
         /// In RFC 3339.
         package let timestamp: String?
+        package let hasLease: Bool
+        /// The index of the write. It is later than ``version`` for a touch, which only `lifetimes=true` lists.
+        package let index: UInt64
 
         /// The second of the write, by the leader's clock; nil if the cluster no longer knows it.
         public var time: Date? { timestamp.flatMap { try? Date($0, strategy: .iso8601) } }
@@ -265,6 +268,7 @@ private final class RevisionBody: Decodable, Sendable {
     let token: String?
     let expires: Bool?
     let lease: UInt64?
+    let touched: UInt64?
     let before: RevisionBody?
 
     func revision(key known: Data? = nil) throws(VikError) -> VikClient.Revision {
@@ -274,6 +278,6 @@ private final class RevisionBody: Decodable, Sendable {
         let hasLifetime = expires == true || lease != nil
         return VikClient.Revision(
             key: key.vikBytes, value: op == "delete" ? nil : putValue.vikBytes, version: version, author: token,
-            expires: hasLifetime, timestamp: time)
+            expires: hasLifetime, timestamp: time, hasLease: lease != nil, index: touched ?? version)
     }
 }

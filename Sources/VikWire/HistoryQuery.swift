@@ -79,6 +79,8 @@ package struct VersionQuery: Equatable, Sendable {
     package var oldest: LogIndex?
     package var selection = Selection.all
     package var isKeysOnly = false
+    /// Whether it also counts as a change that a key starts or ceases to be permanent.
+    package var includesLifetimes: Bool = false
     package var limit: Int
     /// The approximate limit on a page's keys and values.
     package var maxBytes: Int
@@ -96,6 +98,8 @@ package struct KeyVersion: Equatable, Sendable {
     /// Nil for a delete, and empty if only keys were asked for.
     package var value: [UInt8]?
     package var expiration: Expiration?
+    /// The index of a touch, which keeps the version. If it is set, the author and time are those of the touch.
+    package var touched: LogIndex?
     package var author: TokenID?
     /// Nil if the cluster does not know them.
     package var authorName: String?

@@ -81,6 +81,10 @@ def increments_and_touches(page, cluster):
     page.browser.run("window.prompt = () => '600'; document.querySelector('#touch').click()")
     page.wait("#expiry", "min left")
     expect(json.loads(node.request("GET", path(b"counted")))["version"], stored["version"])
+    page.browser.click("#remove-ttl")
+    page.wait("#expiry", "No TTL")
+    permanent = json.loads(node.request("GET", path(b"counted")))
+    expect((permanent["value"], permanent.get("expires_in")), (stored["value"], None))
     node.request("DELETE", path(b"counted") + "?forward=true")
 
 

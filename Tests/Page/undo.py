@@ -46,6 +46,10 @@ def write(node, prefix, writes):
         operations = []
         for key, value in entries(prefix, item).items():
             operation = {"op": "delete"} if value is None else {"op": "put", "value": encoded(value)}
+            if item.get("touch"):
+                operation = {"op": "touch", "any_version": True}
+            if item.get("lease"):
+                operation["lease"] = json.loads(node.request("POST", "/lease", '{"ttl":3600}'))["id"]
             if "ttl" in item:
                 operation["ttl"] = item["ttl"]
             operations.append({**operation, "key": encoded(key)})
@@ -60,9 +64,12 @@ def stored_items(node, prefix):
 
 
 def expect_state(node, prefix, states):
-    found = {base64.b64decode(item["key"]): base64.b64decode(item["value"]) for item in stored_items(node, prefix)}
+    items = stored_items(node, prefix)
+    found = {base64.b64decode(item["key"]): base64.b64decode(item["value"]) for item in items}
     expected = {key: value for state in states for key, value in entries(prefix, state).items()}
     expect([key for key in {*found, *expected} if found.get(key) != expected.get(key)], [])
+    expiring = {base64.b64decode(item["key"]) for item in items if "expires_in" in item or "lease" in item}
+    expect(expiring, {key for state in states if state.get("expires") for key in entries(prefix, state)})
 
 
 def overwrite(node, prefix, count):
@@ -112,6 +119,8 @@ def run_case(page, node, prefix, case):
     page.press("#history-notice", "Take this back")
     page.wait("#history-notice", "Took back the undo")
     expect_state(node, prefix, case["takenBack"])
+    for lease in {item["lease"] for item in stored_items(node, prefix) if "lease" in item}:
+        node.request("DELETE", f"/lease/{lease}")
 
 
 def agrees_with_the_command(page, cluster):
@@ -211,9 +220,14 @@ def lists_the_latest_changes(page, cluster):
 
 def says_that_later_changes_were_passed_over(page, cluster):
     write(cluster.nodes[0], b"undo/passed/", [{"key": "a", "value": "good"}])
-    write(cluster.nodes[0], b"undo/passed/", [{"key": "a", "value": "oops", "ttl": 600}])
+    write(cluster.nodes[0], b"undo/passed/", [{"key": "certificate", "value": "", "ttl": 600}])
     open_dialog(page, "undo/passed/")
-    page.wait("#latest-state", "vikdb undo prints the command")
+    page.wait("#latest-state", "1 key: undo/passed/certificate")
+    write(cluster.nodes[0], b"undo/passed/", [{"key": "a", "value": "good", "touch": True, "ttl": 600}])
+    open_dialog(page, "undo/passed/")
+    eventually(lambda: page.count("#latest-list li"), 2)
+    page.browser.click("#latest-list button")
+    page.wait("#history-list", "becomes permanent again")
 
 
 def finds_the_latest_of_many_old_changes(page, cluster):

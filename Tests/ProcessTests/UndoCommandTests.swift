@@ -123,46 +123,60 @@ extension ProcessTests {
             #expect(run.errors.contains("vikdb export ARCHIVE"))
         }
 
-        @Test(arguments: [false, true], ["'c/a b'", "-prefix c/"])
-        func permanentKeyThatGotATTLIsRestoredByThePrintedCommand(hasExpired: Bool, keys: String) throws {
+        @Test(arguments: ["'c/a b'", "-prefix c/"]) func keyThatMayBeALockIsRestoredOnlyByThePrintedCommand(
+            keys: String
+        ) throws {
             let run = try run(
                 #"""
-                { vikdb put 'c/a b' good; vikdb put c/other 1; vikdb put 'c/a b' oops -ttl \#(hasExpired ? 1 : 600); } >log
-                while \#(hasExpired) && vikdb get 'c/a b' >log; do sleep 0.1; done
-                vikdb undo \#(keys) >advice; echo $?
-                eval "$(grep '^    ' advice) \#(hasExpired ? "-yes" : "")" >log; vikdb scan
+                { vikdb put 'c/a b' good; vikdb put c/other 1; vikdb put 'c/a b' oops -ttl 600; } >log
+                vikdb undo \#(keys) >advice; echo $?; eval "$(grep mktemp advice)" >log; vikdb scan
                 """#)
             #expect(run.output == "5\nc/a b\tgood\nc/other\t1\n", "\(run.errors)")
         }
 
         @Test(arguments: [
-            "put k old; put k good; vikdb touch k -ttl 1h -any-version",
+            "put k old; put k good; touch; touch",
             "put k good; put k2 1; put k good -ttl 1h",
-            "put k old; put k good; put k good -ttl 1h",
-            "put k old; put k x -ttl 1h; put k good; put k oops -ttl 1h",
-            "put k x -ttl 1h; put k good; put k oops -ttl 1h",
+            "put k good; for n in $(seq 20); do put other $n; done; touch; vikdb delete k",
+            "put k x -ttl 1h; put k good; put k oops -ttl 1; while vikdb get k; do sleep 0.1; done",
+            "put k good; put k oops -ttl 1h; put k oops; put k oops",
         ])
-        func printedCommandRestoresTheNewestPermanentValue(writes: String) throws {
+        func latestChangeIsTheOneThatEndedAPermanentValue(writes: String) throws {
             let run = try run(
                 #"""
-                put() { vikdb put "$@"; }; { \#(writes); } >log
-                vikdb undo -prefix k >advice; echo $?
-                eval "$(grep '^    ' advice)" >log; vikdb get k; vikdb get k -output json | grep -c expires
+                put() { vikdb put "$@"; }; touch() { vikdb touch k -ttl 1h -any-version; }; { \#(writes); } >log
+                answer 'vikdb undo -prefix k'; vikdb get k; vikdb get k -output json | grep -c expires
                 """#)
-            #expect(run.output == "5\ngood\n0\n", "\(run.errors)")
+            #expect(run.output == "good\n0\n", "\(run.errors)")
         }
 
-        @Test func onlyAValueThatALifetimeHasEndedCountsAsLost() throws {
+        @Test func touchShowsInADiffButNotInHistoryAndItsTTLIsNamedByARevert() throws {
             let run = try run(
                 #"""
-                { vikdb put lock old; vikdb delete lock; vikdb put lock me -ttl 1h; } >log
-                vikdb undo lock >advice; echo $?; grep -c 'was permanent' advice
-                { vikdb put k good; vikdb put k oops -ttl 1h; vikdb put k oops; vikdb put k oops; } >log
-                eval "$(vikdb undo k | grep '^    ') -yes" >log; vikdb get k
-                before=$(vikdb put same x); { vikdb put same y; vikdb put same x -ttl 1h; } >log
-                vikdb undo same -since $before | grep -c "was permanent at version $before,"
+                before=$(vikdb put k 1); vikdb touch k -ttl 1h -any-version >log
+                vikdb diff k -since $before | tail -1; vikdb history k -output json | wc -l
+                vikdb undo k -since $before -yes >out
+                eval "$(printed 'take this back' out) -yes" | grep -c 'k  stays permanent'
                 """#)
-            #expect(run.output == "5\n0\ngood\n1\n", "\(run.errors)")
+            #expect(run.output == "permanent before, with a time to live after\n1\n1\n", "\(run.errors)")
+        }
+
+        @Test func keysThatArePassedOverAreNamed() throws {
+            let run = try run(
+                #"""
+                { vikdb put c/good 1; vikdb put c/certificate x -ttl 1h; vikdb delete c/certificate; } >log
+                vikdb undo -prefix c/ -dry-run | grep -c 'to 1 key\|c/certificate\|an earlier change'
+                """#)
+            #expect(run.output == "3\n", "\(run.errors)")
+        }
+
+        @Test(arguments: ["c", "c/"]) func forgottenPrefixFlagIsPointedOut(name: String) throws {
+            let run = try run(
+                """
+                before=$(vikdb put c/a 1); vikdb delete c/a; vikdb diff \(name) -since $before
+                vikdb undo \(name); echo $?; vikdb undo \(name) -since $before; echo $?
+                """)
+            #expect(run.output == "5\n5\n" && run.errors.ranges(of: "give -prefix c/").count == 3, "\(run.errors)")
         }
 
         @Test(.tags(.realTime)) func planForTheEndOfAnImportNamesTheCommandForAllOfIt() throws {
@@ -207,6 +221,7 @@ extension ProcessTests {
                 let `repeat`: Int?
                 let count: Int?
                 let ttl: Int?
+                let touch, lease, expires: Bool?
 
                 var keys: [String] { count.map { (0..<$0).map { key + String(format: "%04d", $0) } } ?? [key] }
                 var text: String? { value.map { String(repeating: $0, count: self.repeat ?? 1) } }
@@ -228,11 +243,22 @@ extension ProcessTests {
 
         private func apply(_ writes: [Case.Write], _ db: VikClient) async throws {
             for write in writes {
-                for key in write.keys {
-                    if let text = write.text {
-                        try await db.put("p/" + key, text, expires: write.ttl.map { .after(.seconds($0)) } ?? .never)
-                    } else {
-                        try await db.delete("p/" + key)
+                let lease = write.lease == true ? try await db.grantLease(ttl: .seconds(3_600)) : nil
+                let ttl = write.ttl.map { Duration.seconds($0) }
+                let keys = write.keys.map { "p/" + $0 }
+                for start in stride(from: 0, to: keys.count, by: 100) {
+                    _ = try await db.transaction { operations in
+                        for key in keys[start...].prefix(100) {
+                            if write.touch == true {
+                                operations.touch(key, expiresAfter: ttl!, version: nil)
+                            } else if let text = write.text, let lease {
+                                operations.put(key, text, expires: .with(lease))
+                            } else if let text = write.text {
+                                operations.put(key, text, expires: ttl.map { .after($0) } ?? .never)
+                            } else {
+                                operations.delete(key)
+                            }
+                        }
                     }
                 }
             }
@@ -242,6 +268,8 @@ extension ProcessTests {
             let expected = state.flatMap { write in write.keys.map { ("p/" + $0, write.text) } }
             let found = try await db.scan(prefix: "p/").reduce(into: [String: String?]()) { found, entry in
                 found[entry.key.string ?? ""] = entry.value.string
+                let expires = state.contains { $0.expires == true && "p/" + $0.key == entry.key.string }
+                #expect((entry.expiresIn != nil || entry.lease != nil) == expires, "\(entry.key)")
             }
             #expect(found == Dictionary(uniqueKeysWithValues: expected))
         }
@@ -265,7 +293,7 @@ extension ProcessTests {
             try await apply(sample.afterPlan, db)
             let planned = try await db.put("other", "")
             TextFile.write("", to: shell.path("go"))
-            #expect(try undo.wait() == .code(sample.conflicts > 0 ? 2 : 0))
+            #expect(try undo.wait() == .code(sample.conflicts > 0 ? 2 : sample.plan["leave"] == nil ? 0 : 5))
 
             let screen = TextFile.read(shell.path("screen"))
             for (action, count) in sample.plan { #expect(screen.contains("\(action) \(count) key") == (count > 0)) }

@@ -65,6 +65,7 @@ export class Editor {
         byId('formats').addEventListener('change', (event) => this.#switchTo(event.target.value));
         byId('show-lease').addEventListener('click', () => on.leaseChosen(this.#expiry.state.lease));
         byId('touch').addEventListener('click', () => this.#touch());
+        byId('remove-ttl').addEventListener('click', () => this.#removeTTL());
         byId('increment').addEventListener('click', () => this.#increment());
         keepCurrent(byId('editor'), () => [this.#expiry]);
         addEventListener('beforeunload', (event) => {
@@ -120,7 +121,7 @@ export class Editor {
         const key = toBase64(this.#expiry.key);
         // A waiter's key needs the rights to its lock.
         const isAllowed = this.#version === null || mayEdit(fromBase64(awaitedLock(key) ?? key));
-        for (const id of ['save', 'delete', 'touch', 'increment']) byId(id).disabled = !isAllowed;
+        for (const id of ['save', 'delete', 'touch', 'remove-ttl', 'increment']) byId(id).disabled = !isAllowed;
         byId('read-only').hidden = isAllowed;
         byId('show-history').hidden = this.key.length === 0 || !may('history', this.key);
     }
@@ -165,6 +166,7 @@ export class Editor {
         this.#expiry.show(key, state);
         byId('show-lease').hidden = lease === undefined;
         byId('touch').hidden = version === null || lease !== undefined;
+        byId('remove-ttl').hidden = byId('touch').hidden || !this.#expiry.canExpire;
         byId('increment').hidden = version === null || !counter.test(escaped(this.#before.subarray(0, 21)));
         byId('key').readOnly = version !== null;
         byId('new-ttl').hidden = version !== null;
@@ -250,6 +252,15 @@ export class Editor {
     #touch() {
         const ttl = this.#askForNumber('Seconds until the key expires:', '');
         if (ttl !== null) this.#operate({ op: 'touch', ttl, version: this.#version });
+    }
+
+    /** A plain put makes a key permanent. It writes the stored value, so any edit stays unsaved. */
+    async #removeTTL() {
+        const key = this.#expiry.key;
+        await this.#send('PUT', key, { value: toBase64(this.#before) }, ({ version }) => {
+            this.#follow(key, { version });
+            notify(byId('notice'), 'The key is permanent now.');
+        });
     }
 
     #increment() {
@@ -339,6 +350,7 @@ export class Editor {
         byId('stored-value').value = formats[bestFormat(value)].show(value);
         warn(byId('notice'), 'Your text is above; the stored value is below.', [
             ['Keep mine', () => {
+                this.#before = value;
                 this.#follow(key, stored);
                 this.#save();
             }],

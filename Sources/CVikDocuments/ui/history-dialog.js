@@ -9,7 +9,7 @@ import { sentence, whole } from './words.js';
  * An item of `/history` or `/history/diff`.
  *
  * @typedef {{ key: string, op: string, value?: string, version: number, time?: string, token?: string,
- *     expires?: boolean, lease?: number, before?: Revision }} Revision
+ *     expires?: boolean, lease?: number, touched?: number, before?: Revision }} Revision
  * @typedef {{ oldest: number, oldest_time?: string }} Extent
  * @typedef {Extent & { items: Revision[], index: number, since?: number, next_path?: string }} Page
  */
@@ -119,18 +119,24 @@ export const reachOf = ({ oldest, oldest_time }) =>
     `History reaches back to ${oldest_time ? localTime(oldest_time) : `version ${whole(oldest)}`}`;
 
 /** @param {Revision} revision */
-export const originOf = ({ version, time, token }) =>
-    [`version ${version}`, time && localTime(time), token && `by ${token}`].filter(Boolean).join(', ');
+export const originOf = ({ version, touched, time, token }) =>
+    [`version ${touched ?? version}`, time && localTime(time), token && `by ${token}`].filter(Boolean).join(', ');
 
 /** @param {Revision | undefined} revision */
 export const canExpire = (revision) => revision?.expires === true || revision?.lease !== undefined;
 
 /**
- * An undo skips all other changes, so that no lock or session comes back and no live one is removed.
+ * What an undo does to a key, by the rule of the command's `UndoAction`. `leave` is for one that may be a lock now.
  *
  * @param {Revision} change
  */
-export const isUndoable = (change) => !canExpire(change) && !canExpire(change.before) && !isInLockQueue(change.key);
+export function undoActionOf(change) {
+    const { before } = change;
+    if (isInLockQueue(change.key) || canExpire(before)) return 'skip';
+    if (before?.op !== 'put') return canExpire(change) ? 'skip' : 'delete';
+    if (change.op === 'delete') return 'restore';
+    return change.lease !== undefined || (change.expires && change.value !== before.value) ? 'leave' : 'revert';
+}
 
 /**
  * Adds a row to the dialog's list, or to another one.

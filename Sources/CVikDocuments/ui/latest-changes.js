@@ -3,7 +3,7 @@
 // present.
 import { Failure } from './api.js';
 import { toPath } from './bytes.js';
-import { isUndoable } from './history-dialog.js';
+import { undoActionOf } from './history-dialog.js';
 import { read } from './reads.js';
 
 /**
@@ -28,12 +28,19 @@ export class ChangeSearch {
     searchedSince = 0;
     /** Whether the search ended before it had enough changes or reached the start of history. */
     isIncomplete = false;
-    /** The newest version that has written any of the keys, even if an undo skips it; 0 if none was read. */
-    newestVersion = 0;
+    /** @type {Map<string, number>} the newest version that was read of each key, even if an undo skips it */
+    #lastWrites = new Map();
 
     /** @param {Uint8Array} prefix */
     constructor(prefix) {
-        this.#query = `prefix=${toPath(prefix)}&encoding=base64&keys_only=true`;
+        this.#query = `prefix=${toPath(prefix)}&encoding=base64&keys_only=true&lifetimes=true`;
+    }
+
+    /** The keys that were written after the latest change, the latest first. */
+    get passedOver() {
+        const latest = this.changes[0]?.[0].version ?? 0;
+        const later = [...this.#lastWrites].filter(([, version]) => version > latest);
+        return later.sort((one, other) => other[1] - one[1]).map(([key]) => key);
     }
 
     /** Ends the search after the request in flight. */
@@ -85,8 +92,11 @@ export class ChangeSearch {
     async #changesIn(window) {
         const revisions = await this.#readAll(`history?${this.#query}&${window}`, hasEnoughVersions);
         if (!revisions) return null;
-        for (const { version } of revisions) this.newestVersion = Math.max(this.newestVersion, version);
-        if (!revisions.some(isUndoable)) return [];
+        if (revisions.length === 0) return [];
+        for (const revision of revisions) {
+            revision.version = revision.touched ?? revision.version;
+            if (!this.#lastWrites.has(revision.key)) this.#lastWrites.set(revision.key, revision.version);
+        }
         const differences = await this.#readAll(`history/diff?${this.#query}&${window}`);
         return differences && byVersion(withPredecessors(revisions, differences).filter(isUndoable));
     }
@@ -110,6 +120,9 @@ export class ChangeSearch {
         return null;
     }
 }
+
+/** @param {Revision} change */
+const isUndoable = (change) => undoActionOf(change) !== 'skip';
 
 /** @param {Revision[]} revisions */
 const hasEnoughVersions = (revisions) => new Set(revisions.map(({ version }) => version)).size > maxChanges;

@@ -12,7 +12,8 @@ import { count, sentence, size, whole } from './words.js';
 /**
  * @typedef {import('./history-dialog.js').Revision} Revision
  * @typedef {{ prefix: Uint8Array, written: () => void }} Folder
- * @typedef {{ writer: UndoWriter, isReversal: boolean }} Undo `isReversal` is set if it takes another undo back
+ * @typedef {{ writer: UndoWriter, isReversal: boolean, keptPermanent?: { key: string }[] }} Undo `isReversal` is set
+ *     if it takes another undo back
  */
 
 /** The plan is kept in memory and listed in full; `vikdb undo` has no such limits. */
@@ -20,6 +21,11 @@ const maxKeys = 2000;
 const maxBytes = 32 << 20;
 const maxLinesPerKey = 20;
 const namesPerChange = 3;
+/** The actions that write nothing. */
+const reasons = new Map([
+    ['skip', 'has or had a lease or a TTL'],
+    ['leave', 'was permanent and will expire, but may be a lock or session now; if not, restore it from its history'],
+]);
 
 const field = /** @type {HTMLInputElement} */ (required('undo-since'));
 const latest = /** @type {HTMLDetailsElement} */ (required('latest'));
@@ -72,9 +78,9 @@ async function showLatestChanges(folder) {
             ? `The search stopped at version ${search.searchedSince}; vikdb history lists earlier changes.`
             : `${dialog.reachOf(extent)}.`;
         if (search.changes.length === 0) state = `No change to undo was found. ${state}`;
-        if (search.newestVersion > (search.changes[0]?.[0].version ?? 0)) {
-            state = `Changes with a lease or a TTL, up to version ${search.newestVersion}, are not listed. If one has `
-                + `ended a permanent key, vikdb undo prints the command that restores it. ${state}`;
+        const { passedOver } = search;
+        if (passedOver.length > 0) {
+            state = `Later changes with a lease or a TTL are not listed, to ${namesOf(passedOver)}. ${state}`;
         }
     } catch (failure) {
         if (!(failure instanceof Failure)) throw failure;
@@ -95,9 +101,14 @@ async function showLatestChanges(folder) {
 /** @param {Revision[]} change */
 function keysOf(change) {
     const verb = change.every(({ op }) => op === 'delete') ? 'Deleted' : 'Changed';
-    const names = change.slice(0, namesPerChange).map(({ key }) => escaped(fromBase64(key)));
-    if (change.length > namesPerChange) names.push('…');
-    return `${verb} ${count(change.length, 'key')}: ${names.join(', ')}`;
+    return `${verb} ${namesOf(change.map(({ key }) => key))}`;
+}
+
+/** @param {string[]} keys in Base64 */
+function namesOf(keys) {
+    const names = keys.slice(0, namesPerChange).map((key) => escaped(fromBase64(key)));
+    if (keys.length > namesPerChange) names.push('…');
+    return `${count(keys.length, 'key')}: ${names.join(', ')}`;
 }
 
 /** @param {Folder} folder */
@@ -106,10 +117,12 @@ async function showPlan(folder) {
     const plan = await readPlan(folder.prefix, pointOf(field.value.trim()));
     if (!plan) return;
     plan.changes.forEach(showPlannedChange);
-    const writer = new UndoWriter(plan.changes.filter(dialog.isUndoable).map(stepOf));
+    const written = plan.changes.filter((change) => !reasons.has(dialog.undoActionOf(change)));
+    const writer = new UndoWriter(written.map(stepOf));
     latest.open = writer.keyCount === 0;
     if (writer.keyCount === 0) {
-        notify(dialog.notice, `Nothing to undo since version ${plan.since}.`);
+        if (plan.changes.length > 0) warn(dialog.notice, 'None of these changes can be undone.');
+        else notify(dialog.notice, `Nothing to undo since version ${plan.since}.`);
         return;
     }
     const text = 'This is the plan. Nothing has been changed yet.';
@@ -132,7 +145,8 @@ async function readPlan(prefix, point) {
     /** @type {Revision[]} */
     const changes = [];
     let bytes = 0;
-    let path = `history/diff?prefix=${toPath(prefix)}&encoding=base64&since=${encodeURIComponent(point)}`;
+    const query = `prefix=${toPath(prefix)}&lifetimes=true&encoding=base64`;
+    let path = `history/diff?${query}&since=${encodeURIComponent(point)}`;
     for (;;) {
         const page = await dialog.readPage(path);
         if (!page) return null;
@@ -158,11 +172,12 @@ async function readPlan(prefix, point) {
 /** @param {Revision} change */
 function showPlannedChange(change) {
     const name = escaped(fromBase64(change.key));
-    if (!dialog.isUndoable(change)) {
-        dialog.addRow(`skip ${name}`, 'has or had a lease or a TTL');
+    const action = dialog.undoActionOf(change);
+    const note = reasons.get(action) ?? (change.expires ? 'becomes permanent again' : null);
+    if (note) {
+        dialog.addRow(`${action} ${name}`, note);
         return;
     }
-    const action = !change.before ? 'delete' : change.op === 'delete' ? 'restore' : 'revert';
     const row = dialog.addRow(`${action} ${name}`, `last change: ${dialog.originOf(change)}`);
     dialog.appendWhenVisible(row, () =>
         differenceOf(fromBase64(change.value ?? ''), fromBase64(change.before?.value ?? ''), maxLinesPerKey));
@@ -232,6 +247,9 @@ async function write(folder, undo) {
     for (const { key } of writer.conflicts) {
         dialog.addRow(escaped(fromBase64(key)), 'changed meanwhile, and was left alone');
     }
+    for (const { key } of undo.keptPermanent ?? []) {
+        dialog.addRow(escaped(fromBase64(key)), 'stays permanent: its TTL cannot be restored');
+    }
     const verb = undo.isReversal ? 'Took back the undo of' : 'Undid the changes to';
     const show = writer.conflicts.length > 0 ? warn : notify;
     show(dialog.notice, `${verb} ${count(writer.writtenCount, 'key')}.`);
@@ -268,7 +286,9 @@ function offerReversal(folder, { writer, isReversal }) {
     const button = element('button', 'Take this back', { type: 'button' });
     button.addEventListener('click', () => {
         required('history-close').focus();
-        run(folder, { writer: new UndoWriter(writer.reversal), isReversal: true });
+        const steps = writer.reversal.filter(({ value, replacedValue }) => value !== replacedValue);
+        const keptPermanent = writer.reversal.filter(({ value, replacedValue }) => value === replacedValue);
+        run(folder, { writer: new UndoWriter(steps), isReversal: true, keptPermanent });
     });
     dialog.notice.append(button);
 }

@@ -11,7 +11,7 @@ struct DiffCommand: RemoteCommand {
               vikdb diff -prefix config/ -since 1h
 
             Text values are shown as a unified diff, with control characters escaped, and binary ones by their size. \
-            Keys that have their earlier value again are left out.
+            Whether a key is permanent counts too. Keys that have their earlier state again are left out.
             """)
 
     @OptionGroup var selection: HistoryFlags
@@ -27,15 +27,20 @@ struct DiffCommand: RemoteCommand {
     func validate() throws { try selection.requireKeys() }
 
     func run(_ db: VikClient) async throws {
+        let selection = try await selection.comparingLifetimes(db)
+        var isEmpty = true
         var scan = try selection.differences(db, since: since)
         if let at { scan = scan.until(at) }
         var pages = scan.makeAsyncIterator()
         while let page = try await pages.nextPage() {
+            if !page.items.isEmpty { isEmpty = false }
             switch selection.output {
             case .text: try StandardOutput.write(lines: page.items.flatMap(lines(of:)))
             case .json: try StandardOutput.write(lines: page.items.map(jsonLine(of:)))
             }
         }
+        try await selection.warnOfUncheckedKeys(db, as: "diff")
+        if isEmpty, let hint = try await selection.hintAtFolder(db) { StandardError.warn("diff", hint) }
     }
 
     private func jsonLine(of difference: VikClient.Difference) throws -> String {
@@ -49,11 +54,20 @@ struct DiffCommand: RemoteCommand {
         let new = difference.after.value
         let oldOrigin = difference.before?.origin ?? "did not exist"
         let newOrigin = new == nil ? "deleted in \(difference.after.origin)" : difference.after.origin
-        let header = [Terminal.bold("--- \(key)\t\(oldOrigin)"), Terminal.bold("+++ \(key)\t\(newOrigin)")]
+        var header = [Terminal.bold("--- \(key)\t\(oldOrigin)"), Terminal.bold("+++ \(key)\t\(newOrigin)")]
+        if let before = difference.before, new != nil, before.expires != difference.after.expires {
+            header.append("\(Self.lifetime(of: before)) before, \(Self.lifetime(of: difference.after)) after")
+        }
+        if old == new { return header }
         guard let before = (old ?? "").printableText, let after = (new ?? "").printableText else {
             return header + ["binary value: \(Self.size(of: old)) before, \(Self.size(of: new)) after"]
         }
         return header + UnifiedDiff.lines(from: before, to: after).map(Self.text(of:))
+    }
+
+    private static func lifetime(of revision: VikClient.Revision) -> String {
+        guard revision.expires else { return "permanent" }
+        return revision.hasLease ? "with a lease" : "with a time to live"
     }
 
     private static func size(of value: VikBytes?) -> String {

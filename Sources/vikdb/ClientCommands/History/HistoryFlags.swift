@@ -23,6 +23,9 @@ package struct HistoryFlags: ParsableArguments {
     @Option(name: .both("output"), help: .value("text|json", "Output format: json prints one object per line."))
     var output: Format = .text
 
+    /// Whether scans show that a key has started or ceased to be permanent; see ``comparingLifetimes(_:)``.
+    private(set) var comparesLifetimes: Bool = false
+
     package init() {}
 
     var hasKeys: Bool { key != nil || prefix != nil }
@@ -34,14 +37,40 @@ package struct HistoryFlags: ParsableArguments {
     func revisions(_ db: VikClient, since: VikClient.Point?) throws(CommandFailure)
         -> VikClient.HistoryScan<VikClient.Revision>
     {
-        prefix == nil ? db.history(of: try bytes(), since: since) : db.history(prefix: try bytes(), since: since)
+        let bytes = try bytes()
+        return withLifetimes(
+            prefix == nil ? db.history(of: bytes, since: since) : db.history(prefix: bytes, since: since))
     }
 
     func differences(_ db: VikClient, since: VikClient.Point) throws(CommandFailure)
         -> VikClient.HistoryScan<VikClient.Difference>
     {
-        prefix == nil
-            ? db.differences(of: try bytes(), since: since) : db.differences(prefix: try bytes(), since: since)
+        let bytes = try bytes()
+        return withLifetimes(
+            prefix == nil ? db.differences(of: bytes, since: since) : db.differences(prefix: bytes, since: since))
+    }
+
+    func withLifetimes<Element>(_ scan: VikClient.HistoryScan<Element>) -> VikClient.HistoryScan<Element> {
+        scan.setting("lifetimes", comparesLifetimes ? "true" : nil)
+    }
+
+    /// Unchanged at a node before 0.8, which rejects the parameter.
+    func comparingLifetimes(_ db: VikClient) async throws -> HistoryFlags {
+        var selection = self
+        selection.comparesLifetimes = true
+        do {
+            _ = try await selection.firstPage(db)
+            return selection
+        } catch let error as VikError where error.code == .badRequest {
+            return self
+        }
+    }
+
+    /// The smallest possible request.
+    func firstPage(_ db: VikClient) async throws -> VikClient.HistoryPage<VikClient.Revision> {
+        var pages = try revisions(db, since: nil).keysOnly().pageSize(1).makeAsyncIterator()
+        guard let page = try await pages.nextPage() else { throw VikError.unexpectedResponse() }
+        return page
     }
 
     func text(of key: VikBytes) -> String { keys.keyEncoding.text(of: key.data) }

@@ -53,8 +53,8 @@ struct LatestChanges {
     private var oldest: UInt64
     /// The versions after this one have been read.
     private(set) var searchedAfter: UInt64
-    /// The newest version that has written any of the keys, even if an undo skips it; 0 if none was read.
-    private(set) var newestVersion: UInt64 = 0
+    /// The newest version that was read of each key, even if an undo skips it.
+    private var lastWrites: [VikBytes: UInt64] = [:]
     private var stretch: UInt64 = firstStretch
     private var readBytes: Int = 0
     private var readLimit: Int = maxReadBytes
@@ -64,19 +64,17 @@ struct LatestChanges {
     init(_ selection: HistoryFlags, _ db: VikClient) async throws {
         self.selection = selection
         self.db = db
-        let page = try await Self.firstPage(selection, db)
+        let page = try await selection.firstPage(db)
         index = page.index
         oldest = page.oldest
         searchedAfter = page.index
     }
 
-    /// The smallest possible request. Its page serves only to learn the oldest and the current version.
-    private static func firstPage(_ selection: HistoryFlags, _ db: VikClient) async throws
-        -> VikClient.HistoryPage<VikClient.Revision>
-    {
-        var pages = try selection.revisions(db, since: nil).keysOnly().pageSize(1).makeAsyncIterator()
-        guard let page = try await pages.nextPage() else { throw VikError.unexpectedResponse() }
-        return page
+    /// The keys that were written after a version, the latest first, but those of lock queues last.
+    func writes(after version: UInt64) -> [(key: VikBytes, version: UInt64)] {
+        let writes = lastWrites.filter { $0.value > version }.sorted { $0.value > $1.value }
+        let ordered = writes.filter { !$0.key.isInLockQueue } + writes.filter(\.key.isInLockQueue)
+        return ordered.map { ($0.key, $0.value) }
     }
 
     /// Whether the search has stopped before the beginning of history.
@@ -174,7 +172,7 @@ struct LatestChanges {
             try await readStretch()
         } catch let error as VikError where error.code == .gone {
             // The beginning of history has moved, and will again, so keep some distance from it.
-            let current = try await Self.firstPage(selection, db).oldest
+            let current = try await selection.firstPage(db).oldest
             let moved: UInt64 = current > oldest ? current - oldest : 0
             oldest = current + max(moved, 1)
         }
@@ -192,15 +190,26 @@ struct LatestChanges {
     private mutating func readStretch() async throws {
         let since = searchedAfter - min(stretch, searchedAfter - oldest)
         var found: [UInt64: Candidate] = [:]
+        // Tells a new lock from a permanent key that got a lifetime, without a request for each.
+        var atStart: [VikBytes: VikClient.Revision?] = [:]
+        let differences = try selection.differences(db, since: .version(since)).until(.version(searchedAfter))
+        for try await difference in differences.keysOnly() {
+            atStart[difference.key] = .some(difference.before)
+            readBytes += Self.bytesPerChange
+            if hasGivenUp { return }
+        }
+        var newestOfKey: VikClient.Revision?
         func note(_ change: VikClient.Revision, replacing before: VikClient.Revision?) {
-            let isSkipped = UndoAction.skips(change) || before?.expires == true
-            let mayChangeValue = before == nil || before?.value != change.value
+            // A key without a difference began the stretch as it ended it.
+            let start = atStart[change.key] ?? newestOfKey
+            let isSkipped = UndoAction(from: before ?? start, to: change) == .skip
+            let mayChangeState = before == nil || before?.value != change.value || before?.expires != change.expires
             var candidate =
-                found[change.version] ?? Candidate(firstKey: change.key, lastKey: change.key, time: change.time)
+                found[change.index] ?? Candidate(firstKey: change.key, lastKey: change.key, time: change.time)
             if change.value == nil { candidate.deletes += 1 }
             candidate.lastKey = change.key
-            if mayChangeValue, !isSkipped { candidate.mayBeUndoable = true }
-            found[change.version] = candidate
+            if mayChangeState, !isSkipped { candidate.mayBeUndoable = true }
+            found[change.index] = candidate
         }
         // The node lists revisions by key, newest first. So each is noted only once the next has arrived, which is the
         // one that it replaced if it has the same key.
@@ -208,12 +217,13 @@ struct LatestChanges {
         let revisions = try selection.revisions(db, since: .version(since)).until(.version(searchedAfter))
         for try await change in revisions {
             if let later { note(later, replacing: later.key == change.key ? change : nil) }
+            if later?.key != change.key { newestOfKey = change }
             later = change
+            lastWrites[change.key] = lastWrites[change.key] ?? change.index
             readBytes += max(Self.bytesPerChange, change.value?.data.count ?? 0)
             if hasGivenUp { return }
         }
         if let later { note(later, replacing: nil) }
-        newestVersion = max(newestVersion, found.keys.max() ?? 0)
         candidates = found.filter(\.value.mayBeUndoable).map { (version: $0.key, candidate: $0.value) }
         candidates.sort { $0.version < $1.version }
         searchedAfter = since
@@ -232,7 +242,9 @@ struct LatestChanges {
             candidate.firstKey == candidate.lastKey
             ? db.differences(of: candidate.firstKey, since: since) : db.differences(prefix: Data(shared), since: since)
         var differences: [VikClient.Difference] = []
-        for try await difference in scan.until(.version(version)) { differences.append(difference) }
+        for try await difference in selection.withLifetimes(scan).until(.version(version)) {
+            differences.append(difference)
+        }
         let undoable = differences.filter { UndoAction($0) != .skip }
         return undoable.isEmpty ? nil : Change(version: version, differences: differences, undoable: undoable)
     }

@@ -12,7 +12,7 @@ extension VikBytes {
 extension VikClient.Revision {
     /// Which write this was, and who made it when.
     var origin: String {
-        var parts: [String] = ["version \(version)"]
+        var parts: [String] = [index == version ? "version \(version)" : "touched in version \(index)"]
         if let timestamp { parts.append(timestamp) }
         if let author { parts.append("by \(author)") }
         return parts.map(LogText.escaped).joined(separator: ", ")

@@ -14,7 +14,11 @@ struct UndoCommand: RemoteCommand {
               vikdb undo config/db -since 4711
 
             The command shows its plan and asks. It then writes the earlier values as new versions, and deletes the \
-            keys that were created since. Keys with a lease or a time to live, then or now, are skipped.
+            keys that were created since.
+
+            A key that was permanent gets that state back if it is now absent, permanent, or has the same value with a \
+            time to live. With a lease, or another value with a time to live, it may be a lock or session: it is only \
+            named, and the exit status is 5. Any other key with a lease or a time to live, then or now, is skipped.
 
             A key that changes after the plan was made is left alone, and the exit status is then 2.
 
@@ -64,6 +68,7 @@ struct UndoCommand: RemoteCommand {
     }
 
     func run(_ db: VikClient) async throws {
+        let selection = usesRecord ? selection : try await selection.comparingLifetimes(db)
         let output = UndoOutput(selection, cluster, db, hasNamedRecord: resumed != nil)
         let planner = UndoPlanner(selection: selection, db: db, output: output, isDryRun: isDryRun)
         if let resumed { return try await resume(try await open(resumed, db), planner) }
@@ -75,6 +80,7 @@ struct UndoCommand: RemoteCommand {
         for record in records where record.isInterrupted {
             StandardError.warn("undo", "an earlier undo is unfinished; see \(output.command("-resume", record))")
         }
+        try await selection.warnOfUncheckedKeys(db, as: "undo")
         let plan =
             if let since {
                 try await planner.plan(since: since)
@@ -82,6 +88,11 @@ struct UndoCommand: RemoteCommand {
                 try await planner.planForLatestChange(records: records)
             }
         try await carryOut(plan, planner) { try UndoDirectory.createRecord(plan, cluster: clusterID) }
+        if let count = plan.counts[.claimed] {
+            throw CommandFailure(
+                "\(UndoOutput.keys(count)) that had a permanent value will expire; the plan says how to restore it",
+                status: ClusterStatus.rejected)
+        }
     }
 
     /// Carries out the steps of a record that have no result yet.

@@ -18,9 +18,6 @@ final class UndoOutput {
         let record: String?
     }
 
-    /// How many keys that were passed over are listed.
-    static let maxPassedOver: Int = 10
-
     private let selection: HistoryFlags
     /// The flags with which another command reaches the same cluster.
     private let connection: String
@@ -89,7 +86,7 @@ final class UndoOutput {
         guard isJSON else { return }
         let written = record?.journal.writtenCount ?? 0
         let summary = Summary(
-            since: plan.since, index: plan.index, skipped: plan.counts[.skip, default: 0], written: written,
+            since: plan.since, index: plan.index, skipped: plan.skipCount, written: written,
             conflicts: record?.journal.conflictCount ?? 0, record: written > 0 ? record?.path : nil)
         try StandardOutput.write(line: summary.jsonLine())
     }
@@ -102,8 +99,10 @@ final class UndoOutput {
             let title =
                 switch action {
                 case .restore: "restore \(Self.keys(count)), deleted since"
-                case .revert: "revert \(Self.keys(count)), overwritten since"
+                case .revert: "revert \(Self.keys(count)), overwritten or given a time to live since"
                 case .delete: "delete \(Self.keys(count)), created since"
+                case .claimed:
+                    "leave \(Self.keys(count)), permanent then, but perhaps a lock or session now. If not, run its command"
                 case .skip: "skip \(Self.keys(count)) with a lease or a time to live, then or now"
                 }
             lines.append("  " + Terminal.bold(title))
@@ -115,45 +114,23 @@ final class UndoOutput {
         try say(lines)
     }
 
-    /// Prints keys that an undo leaves alone, each with the command that restores it.
-    func list(passedOver losses: [LostValue]) throws(CommandFailure) {
-        guard let earliest = losses.map(\.intactAt).min() else { return }
-        var lines = ["These permanent keys got a lease or a time to live. Each command restores one:"]
-        for loss in losses.prefix(Self.maxPassedOver) {
-            let fate =
-                switch loss.fate {
-                case .gone: "is gone"
-                case .replaced: "has another value"
-                case .expiring: "will expire; if it is a lock or session now, this ends that"
-                }
-            lines.append("  \(selection.text(of: loss.key)) was permanent at version \(loss.intactAt), and \(fate)")
-            lines.append("    " + command(restoring: loss))
-        }
-        if losses.count > Self.maxPassedOver {
-            lines.append(
-                "  and more. Once they are gone, this takes back all since then: " + (try command(since: earliest)))
-        }
-        try say(lines)
-    }
-
-    private func command(restoring loss: LostValue) -> String {
-        let key = HistoryFlags.shellArguments(for: loss.key.data)
-        guard case .expiring(let version) = loss.fate else {
-            return "vikdb undo \(key) -since \(loss.intactAt)" + connection
-        }
+    /// The command that gives a claimed key the permanent value that it had at a version.
+    func command(restoring current: VikClient.Revision, to version: UInt64) -> String {
+        let key = HistoryFlags.shellArguments(for: current.key.data)
         // Through a file, because with a pipe a failed get would store an empty value.
-        let get = "vikdb get \(key) -at \(loss.intactAt) -output raw" + connection
-        let put = "vikdb put \(key) -if-version \(version)" + connection
+        let get = "vikdb get \(key) -at \(version) -output raw" + connection
+        let put = "vikdb put \(key) -if-version \(current.version)" + connection
         return #"f=$(mktemp) && \#(get) >"$f" && \#(put) -file "$f" && rm "$f""#
     }
 
-    /// Says that the changes up to `version` were passed over, and how to see what the last of them has replaced.
-    func notePassedOver(through version: UInt64) throws(CommandFailure) {
-        try say([
-            "Passed over the changes up to version \(version), which involve a lease or a time to live, or changed no "
-                + "value. To see the last: vikdb diff \(try selection.shellArguments()) -since \(version - 1)"
-                + connection
-        ])
+    /// - Parameter writes: the last of each key, the most telling first.
+    func list(passedOver writes: [(key: VikBytes, version: UInt64)]) throws(CommandFailure) {
+        guard !writes.isEmpty else { return }
+        let heading =
+            "Passed over later changes to \(Self.keys(writes.count)), which involve a lease or a time to live, or left "
+            + "no difference. To see them: vikdb history \(try selection.shellArguments())" + connection
+        let named = writes.prefix(UndoPlan.examplesPerAction).map { "  \(selection.text(of: $0))  (version \($1))" }
+        try say([Terminal.bold(heading)] + named)
     }
 
     /// Prints changes, each with the command that returns to the version before it.
@@ -162,7 +139,7 @@ final class UndoOutput {
         var lines = ["\(heading) Each command takes back that change and all later ones:"]
         for change in changes {
             let first = change.firstWrite
-            let verb = first.value == nil ? "deleted" : "put"
+            let verb = first.value == nil ? "deleted" : first.index == first.version ? "put" : "touched"
             let otherCount = change.undoable.count - 1
             let others = otherCount > 0 ? " and \(Self.keys(otherCount)) more" : ""
             lines.append("  \(first.origin): \(verb) \(selection.text(of: first.key))\(others)")

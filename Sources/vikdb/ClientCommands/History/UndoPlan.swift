@@ -4,7 +4,7 @@ import VikClient
 /// What an undo will do, until it is confirmed. The steps wait in a temporary file, since there may be more than fit in
 /// memory.
 struct UndoPlan {
-    private static let examplesPerAction: Int = 10
+    static let examplesPerAction: Int = 10
 
     /// The version to return to.
     var since: UInt64 = 0
@@ -12,8 +12,6 @@ struct UndoPlan {
     var index: UInt64 = 0
     private(set) var counts: [UndoAction: Int] = [:]
     private(set) var examples: [UndoAction: [String]] = [:]
-    /// The first few skipped keys that had a permanent value.
-    var endangered: [LostValue] = []
     /// The ``UndoStep/line`` of each step; nil if the plan is only shown.
     let file: TemporaryFile?
     private(set) var fileBytes: Int = 0
@@ -23,10 +21,8 @@ struct UndoPlan {
     }
 
     /// The number of keys to write.
-    var writeCount: Int {
-        let total = counts.values.reduce(0, +)
-        return total - counts[.skip, default: 0]
-    }
+    var writeCount: Int { counts.filter(\.key.writes).values.reduce(0, +) }
+    var skipCount: Int { counts.values.reduce(0, +) - writeCount }
 
     /// Counts a key, and stores its step unless the key is skipped.
     ///
@@ -36,7 +32,7 @@ struct UndoPlan {
     {
         counts[action, default: 0] += 1
         if counts[action, default: 0] <= Self.examplesPerAction { examples[action, default: []].append(example()) }
-        guard action != .skip, let file else { return }
+        guard action.writes, let file else { return }
         let line = step.line
         try file.append(line)
         fileBytes += line.count

@@ -26,9 +26,7 @@ struct UndoPlanner {
 
     private func readPlan(since: VikClient.Point) async throws -> UndoPlan {
         var plan = try UndoPlan(keepsSteps: !isDryRun)
-        let scan = try selection.differences(db, since: since)
-        // A dry run writes nothing, so it needs no values.
-        var pages = (isDryRun ? scan.keysOnly() : scan).makeAsyncIterator()
+        var pages = try selection.differences(db, since: since).makeAsyncIterator()
         while let page = try await pages.nextPage() {
             plan.since = page.since ?? page.index
             plan.index = page.index
@@ -42,17 +40,21 @@ struct UndoPlanner {
             try add(page.items, to: &plan)
         }
         if plan.counts.isEmpty {
-            // A key may have kept its value, and got a lifetime.
-            let search = try await LostValueSearch(selection, db, at: plan.index)
-            plan.endangered = try await search.expiringKeys(permanentAt: plan.since)
-            let verdict = plan.endangered.isEmpty ? "Nothing to undo: no" : "No"
-            try output.say(["\(verdict) value differs from version \(plan.since)."])
+            try await requireKeyRatherThanFolder()
+            try output.say(["Nothing to undo: no key differs from version \(plan.since)."])
         } else {
             try output.show(plan, under: ["Plan to return to version \(plan.since):"])
         }
-        try output.list(passedOver: plan.endangered)
         if plan.writeCount == 0 { try await listLatestChanges() }
         return plan
+    }
+
+    /// For a key with nothing to undo, where `-prefix` may have been forgotten.
+    private func requireKeyRatherThanFolder() async throws {
+        guard let hint = try await selection.hintAtFolder(db) else { return }
+        let isUnknown = try await selection.firstPage(db).items.isEmpty
+        if isUnknown { throw CommandFailure(hint, status: ClusterStatus.rejected) }
+        StandardError.warn("undo", hint)
     }
 
     /// Suggests other points to return to. This is only advice, so a search that fails lists nothing.
@@ -66,17 +68,18 @@ struct UndoPlanner {
         var listed: [(key: VikBytes, name: String)] = []
         for difference in differences {
             let action = UndoAction(difference)
-            let origin = Terminal.dim("(\(difference.after.origin))")
-            try plan.add(UndoStep(difference), action, example: "\(selection.text(of: difference.key))  \(origin)")
-            let isEndangered = difference.after.expires && difference.before?.isPermanentValue == true
-            if isEndangered, plan.endangered.count <= UndoOutput.maxPassedOver {
-                plan.endangered.append(
-                    LostValue(key: difference.key, intactAt: plan.since, fate: .expiring(difference.after.version)))
-            }
-            if isDryRun || action == .skip { listed.append((difference.key, action.rawValue)) }
+            let since = plan.since
+            try plan.add(UndoStep(difference), action, example: example(of: difference, since: since))
+            if isDryRun || !action.writes { listed.append((difference.key, action.name)) }
         }
         try output.report(listed, asText: isDryRun)
         StandardError.writeProgress("vikdb undo: planning, \(UndoOutput.keys(plan.writeCount))")
+    }
+
+    private func example(of difference: VikClient.Difference, since: UInt64) -> String {
+        let line = "\(selection.text(of: difference.key))  " + Terminal.dim("(\(difference.after.origin))")
+        guard UndoAction(difference) == .claimed else { return line }
+        return line + "\n      " + output.command(restoring: difference.after, to: since)
     }
 
     // MARK: The latest change
@@ -88,36 +91,21 @@ struct UndoPlanner {
         var plan = try UndoPlan(keepsSteps: !isDryRun)
         var search = try await LatestChanges(selection, db)
         plan.index = search.index
-        let lostValues = try await LostValueSearch(selection, db, at: search.index)
         while let change = try await search.next() {
-            let written = change.differences.map(\.key)
-            try requireNone(of: try await lostValues.losses(since: change.version, written: written))
             let differences = try await currentDifferences(of: change, at: search.index)
-            guard differences.contains(where: { UndoAction($0) != .skip }) else {
-                let undoableKeys = Set(change.undoable.map(\.key))
-                guard differences.contains(where: { undoableKeys.contains($0.key) }) else { continue }
-                throw CommandFailure(
-                    "nothing was changed: the keys of the latest change (\(change.firstWrite.origin)) now have a lease "
-                        + "or a time to live. Once they are gone, run: \(try output.command(since: change.version - 1))",
-                    status: ClusterStatus.rejected)
-            }
+            guard differences.contains(where: { UndoAction($0) != .skip }) else { continue }
             plan.since = change.version - 1
             try add(differences, to: &plan)
             try await show(plan, for: change, &search, records)
             return plan
         }
-        do {
-            try requireNone(of: try await lostValues.losses(since: search.searchedAfter))
-        } catch let error as VikError where error.code == .gone && search.searchedAfter > 0 {
-            // The beginning of history has moved on, so the latest change is reported as unknown below.
-        }
+        let passedOver = search.writes(after: 0)
+        try output.list(passedOver: passedOver)
+        try await requireKeyRatherThanFolder()
         guard !search.hasGivenUp else {
             throw CommandFailure(
                 "none of the changes since version \(search.searchedAfter) can be taken back, and there are too many "
                     + "to search further; name a point with -since", status: ClusterStatus.rejected)
-        }
-        if search.newestVersion > 0 {
-            try output.notePassedOver(through: search.newestVersion)
         }
         guard search.searchedAfter == 0 else {
             throw CommandFailure(
@@ -127,18 +115,9 @@ struct UndoPlanner {
         }
         plan.since = search.index
         let verdict =
-            search.newestVersion > 0 ? "There is no other change." : "Nothing to undo: nothing was ever written there."
+            passedOver.isEmpty ? "Nothing to undo: nothing was ever written there." : "There is no other change."
         try output.say([verdict])
         return plan
-    }
-
-    /// A loss in the changes that the search has passed over may be the mistake, so no older change is offered.
-    private func requireNone(of losses: [LostValue]) throws {
-        guard !losses.isEmpty else { return }
-        try output.list(passedOver: losses)
-        throw CommandFailure(
-            "nothing was changed: the latest change involves a lease or a time to live, and was passed over; run a "
-                + "command above, or name a point with -since", status: ClusterStatus.rejected)
     }
 
     /// Shows the plan for the latest change. A large delete, import or undo takes several versions, so where the
@@ -177,18 +156,15 @@ struct UndoPlanner {
                         + "name the time before it, as in -since 5m."
             }
         }
-        if search.newestVersion > change.version {
-            try output.notePassedOver(through: search.newestVersion)
-        }
-        try output.show(plan, under: ["Plan to take back the latest change (\(latest.origin)):"])
-        try output.list(passedOver: plan.endangered)
+        let passedOver = search.writes(after: change.version)
+        let subject = passedOver.isEmpty ? "the latest change" : "an earlier change"
+        try output.list(passedOver: passedOver)
+        try output.show(plan, under: ["Plan to take back \(subject) (\(latest.origin)):"])
         if let remark { try output.say([Terminal.bold(remark)]) }
     }
 
     /// How the keys of a change differ between the version before it and `index`.
-    ///
-    /// The search has passed over any later changes, because they cannot be taken back. A key to which one of them gave
-    /// another value is left out, and so stays as it is. Keys that the undo skips are included, so that it lists them.
+    /// Keys that the change itself gives a reason to skip stay as they are.
     private func currentDifferences(of change: LatestChanges.Change, at index: UInt64) async throws
         -> [VikClient.Difference]
     {
@@ -197,11 +173,7 @@ struct UndoPlanner {
         let scan = try selection.differences(db, since: .version(change.version - 1)).until(.version(index))
         for try await current in scan {
             guard let original = written[current.key] else { continue }
-            if UndoAction(original) == .skip {
-                differences.append(original)
-            } else if UndoAction(current) == .skip || current.after.value == original.after.value {
-                differences.append(current)
-            }
+            differences.append(UndoAction(original) == .skip ? original : current)
         }
         return differences
     }
@@ -250,15 +222,21 @@ struct UndoPlanner {
                 }
             guard let written else { continue }
             plan.index = max(plan.index, written)
+            guard !step.removesTTL else {
+                let note = "  stays permanent: its time to live cannot be restored"
+                try plan.add(step, .skip, example: selection.text(of: step.key) + note)
+                try output.report([(step.key, UndoAction.skip.name)], asText: isDryRun)
+                continue
+            }
             try add(step.inverse(writtenAt: written), to: &plan)
         }
-        let heading = plan.writeCount > 0 ? "Plan to take back the undo:" : "The undo wrote nothing."
+        let heading = plan.counts.isEmpty ? "The undo wrote nothing." : "Plan to take back the undo:"
         try output.show(plan, under: [heading])
         return plan
     }
 
     private func add(_ step: UndoStep, to plan: inout UndoPlan) throws {
         try plan.add(step, step.action, example: selection.text(of: step.key))
-        if isDryRun { try output.report([(step.key, step.action.rawValue)], asText: true) }
+        if isDryRun { try output.report([(step.key, step.action.name)], asText: true) }
     }
 }

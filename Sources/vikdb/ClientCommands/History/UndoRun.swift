@@ -106,7 +106,7 @@ struct UndoRun {
         switch result {
         case .written(let batch, let version):
             try record.append(.written(batch.map(\.position), version: version))
-            try output.report(batch.map { ($0.step.key, $0.step.action.rawValue) }, asText: false)
+            try output.report(batch.map { ($0.step.key, $0.step.action.name) }, asText: false)
         case .conflict(let batch):
             try record.append(.conflict(batch.map(\.position)))
             try output.report(batch.map { ($0.step.key, "conflict") }, asText: true)

@@ -1,32 +1,5 @@
 import FoundationEssentials
 import VikClient
-import VikWire
-
-/// What an undo does to one key.
-enum UndoAction: String, CaseIterable {
-    /// The key was deleted.
-    case restore
-    /// The key was overwritten.
-    case revert
-    /// The key was created.
-    case delete
-    /// The key expires, then or now, or waits for a lock. An undo must neither bring back a lock or session that has
-    /// ended, nor remove one that is in use.
-    case skip
-
-    init(_ difference: VikClient.Difference) {
-        if Self.skips(difference.after) || difference.before?.expires == true {
-            self = .skip
-        } else {
-            self = UndoStep(difference).action
-        }
-    }
-
-    /// Whether a change is skipped, whatever it has replaced.
-    static func skips(_ change: VikClient.Revision) -> Bool {
-        change.expires || change.key.data.starts(with: LockQueueKeys.root)
-    }
-}
 
 /// One write of an undo.
 struct UndoStep: Sendable {
@@ -44,6 +17,9 @@ struct UndoStep: Sendable {
         let valueBytes = value?.data.count ?? 0
         return headerBytes + 2 * key.data.count + valueBytes
     }
+
+    /// Whether it only makes its key permanent again.
+    var removesTTL: Bool { value == replaced }
 
     var action: UndoAction {
         if value == nil { return .delete }

@@ -10,7 +10,7 @@ struct HistoryRequest {
     private var subject: (name: String, bytes: [UInt8]) = ("prefix", [])
 
     private static let names =
-        ReadParameters.names + ["key", "prefix", "since", "at", "limit", "keys_only", "encoding", "start"]
+        ReadParameters.names + ["key", "prefix", "since", "at", "limit", "keys_only", "lifetimes", "encoding", "start"]
 
     /// - Throws: a 400 for a parameter that is malformed, unknown or missing, a 413 for one that exceeds a limit.
     init(query text: Span<UInt8>, isDiff: Bool, _ limits: GatewayLimits) throws(HTTPFailure) {
@@ -38,6 +38,7 @@ struct HistoryRequest {
                 query.oldest = index
             case "limit": query.limit = try RangeRequest.limit(parameter, limits)
             case "keys_only": query.isKeysOnly = try parameter.flag()
+            case "lifetimes": query.includesLifetimes = try parameter.flag()
             case "deleted": if try parameter.flag() { query.selection = .deleted }
             default: try parameters.note(parameter)
             }
@@ -87,6 +88,7 @@ struct HistoryRequest {
         }
         buffer.writeString("&at=\(index)&limit=\(query.limit)")
         if query.isKeysOnly { buffer.writeStaticString("&keys_only=true") }
+        if query.includesLifetimes { buffer.writeStaticString("&lifetimes=true") }
         if query.selection == .deleted { buffer.writeStaticString("&deleted=true") }
         parameters.write(into: &buffer)
         buffer.writeStaticString("&encoding=base64")

@@ -50,6 +50,7 @@ extension JSONWriter {
         field("op", version.value == nil ? "delete" : "put")
         if withValue, let value = version.value { field("value", base64: value.span) }
         field("version", version.version)
+        if let touched = version.touched { field("touched", touched) }
         switch version.expiration {
         case .at: field("expires", true)
         case let expiration?: writeExpiration(expiration)

@@ -78,16 +78,19 @@ struct VersionScan {
                 if !InternalKey.isDelete(cursor.key) { add(key, try put(of: key, withValue: !query.isKeysOnly)) }
                 return
             }
-            let change = try version(withValue: !query.isKeysOnly)
+            var change = try version(withValue: !query.isKeysOnly)
             hasVersion = try move(within: key, to: written - 1)
+            let existed = hasVersion && !InternalKey.isDelete(cursor.key)
+            // A touch keeps the version of an earlier put.
+            let isTouch = change.version != written
             if change.value == nil {
                 // Deleting a missing key changes nothing.
-                let existed = hasVersion && !InternalKey.isDelete(cursor.key)
                 if existed { add(key, change) }
-            } else {
-                // A touch keeps the version of an earlier put.
-                let isTouch = change.version != written
-                if !isTouch { add(key, change) }
+            } else if !isTouch {
+                add(key, change)
+            } else if query.includesLifetimes, existed, try version(withValue: false).expiration == nil {
+                change.touched = written
+                add(key, change)
             }
         }
     }
@@ -102,18 +105,26 @@ struct VersionScan {
     private mutating func listIfDifferent(_ key: [UInt8]) throws(StorageError) {
         guard try move(within: key, to: states.upperBound), index > states.lowerBound else { return }
         let isDeleted = InternalKey.isDelete(cursor.key)
-        guard var change = isDeleted ? try deletion(of: key) : try put(of: key, withValue: true) else { return }
-        // The key was only touched since the first state.
-        guard change.version > states.lowerBound else { return }
+        guard var change = isDeleted ? try deletion(of: key) : try lastPut(of: key) else { return }
         let existed = try move(within: key, to: states.lowerBound) && !InternalKey.isDelete(cursor.key)
         var before = existed ? try put(of: key, withValue: true) : nil
         steps += Self.valueBytes(change, before) / Self.bytesPerStep
-        guard change.value != before?.value else { return }
+        let hasOtherLifetime = (change.expiration == nil) != (before?.expiration == nil)
+        guard change.value != before?.value || (query.includesLifetimes && hasOtherLifetime) else { return }
         if query.isKeysOnly {
             change.value?.removeAll()
             before?.value?.removeAll()
         }
         add(key, change, before: before)
+    }
+
+    /// If the key was only touched since the first state, this is the touch at the cursor, or nil if that does not count.
+    private mutating func lastPut(of key: [UInt8]) throws(StorageError) -> KeyVersion? {
+        if try version(withValue: false).version > states.lowerBound { return try put(of: key, withValue: true) }
+        guard query.includesLifetimes else { return nil }
+        var touch = try version(withValue: true)
+        touch.touched = index
+        return touch
     }
 
     /// The put at the cursor. A touch stands for the put that it has extended, so the cursor moves on to that one.

@@ -67,7 +67,7 @@ extension Engine {
         // A nil value records that the name is unknown, so that each author is looked up once.
         var names: [TokenID: String?] = [:]
         func describe(_ version: inout KeyVersion) throws(StorageError) {
-            version.time = try timeline.label(of: version.version)?.time
+            version.time = try timeline.label(of: version.touched ?? version.version)?.time
             guard let author = version.author else { return }
             if names[author] == nil {
                 var name = tokens.name(of: author)

@@ -65,9 +65,10 @@ class Cluster:
     def change_template(self):
         run(r"perl -pi -e 's/cpu: (\d+)m/q(cpu: ).($1+1).q(m)/e' deploy/kubernetes/vikdb.yaml")
 
-    def scale_and_update(self, heading, size):
+    def scale_and_update(self, heading, size, rounds=("",)):
         with self.writer.during(f"scale to {size}"):
-            follow(heading)
+            for variables in rounds:
+                finish(begin(heading, variables))
         self.size = size
         assert len(set(re.findall(r"vikdb-\d", run("admin members")))) == size
         before = set(self.pods)
@@ -151,7 +152,7 @@ def check():
     archiver_reaches_the_nodes(cluster)
     cluster.scale_and_update("Scale up", 5)
     update_waits_for_members_that_have_no_pod(cluster)
-    cluster.scale_and_update("Scale down", 3)
+    cluster.scale_and_update("Scale down", 3, rounds=["last=4", "last=3"])
     with cluster.writer.during("three drains"):
         for pod in cluster.pods:
             cluster.drain(pod)

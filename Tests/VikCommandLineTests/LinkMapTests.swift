@@ -306,11 +306,14 @@ import VikCommandLine
         #expect(try cluster.map().isNeeded("n1") == (hasPartner && !areOthersLinked))
     }
 
-    @Test func votersThatAreDownSilentOrInTroubleReplaceNobody() throws {
+    @Test func votersThatAreDownSilentBehindOrInTroubleReplaceNobody() throws {
         var cluster = Cluster(size: 5)
         cluster.isolate(5, "refused")
         #expect(try !cluster.map(from: 1, 2, 3, 4).isNeeded("n1"))
         #expect(try cluster.map(from: 1, 2, 3).isNeeded("n1"))
+        cluster.fields[4] = ["commit_index": 4]
+        #expect(try cluster.map(from: 1, 2, 3, 4).isNeeded("n1", recentIndex: 5))
+        #expect(try !cluster.map(from: 1, 2, 3, 4).isNeeded("n1", recentIndex: 4))
         cluster.fields[4] = ["trouble": "the disk is full"]
         #expect(try cluster.map(from: 1, 2, 3, 4).isNeeded("n1"))
         #expect(try !cluster.map(from: 1, 2, 3, 4).isNeeded("n4"))

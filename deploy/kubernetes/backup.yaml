@@ -1,6 +1,6 @@
 # Continuous backup of the cluster in vikdb.yaml. Create a token with the right "backup", and a secret with the settings:
 #
-#     kubectl exec vikdb-0 -- vikdb token create archiver -allow backup
+#     kubectl exec vikdb-0 -- vikdb token create archiver -allow backup -token-file /etc/vikdb/root.token
 #     kubectl create secret generic vikdb-backup --from-env-file=backup.env
 #     kubectl apply -f deploy/kubernetes/backup.yaml
 #

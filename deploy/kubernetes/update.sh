@@ -10,7 +10,8 @@ set -euo pipefail
 readonly options=("$@") label=app.kubernetes.io/name=vikdb
 
 kube() {
-    kubectl "${options[@]}" "$@"
+    # The bash of macOS takes an empty array for an unset one.
+    kubectl ${options[@]+"${options[@]}"} "$@"
 }
 
 evict() {
@@ -19,10 +20,14 @@ evict() {
 }
 
 # Fails unless all members run and reach each other, which Kubernetes cannot know.
+# shellcheck disable=SC2016  # The shell in the pod expands these.
 check_links() {
     kube exec "$1" --container vikdb -- sh -c '
         [ ! -s /etc/vikdb/root.token ] || export VIKDB_TOKEN_FILE=/etc/vikdb/root.token
-        vikdb health -links' </dev/null
+        vikdb health -links >/dev/null
+        status=$?
+        # If that was denied for lack of a root token, give the links time.
+        [ $status = 5 ] && sleep 45 || exit $status' </dev/null
 }
 
 reported=

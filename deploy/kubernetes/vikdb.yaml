@@ -157,8 +157,9 @@ spec:
                   - -c
                   - |
                     [ ! -s /etc/vikdb/root.token ] || export VIKDB_TOKEN_FILE=/etc/vikdb/root.token
+                    [ ! -w /proc/1/fd/2 ] || exec >/proc/1/fd/2 2>&1
                     # The disruption budget counts ready pods, but a majority also needs its links.
-                    vikdb health -can-stop -timeout 90s >/proc/1/fd/2 2>&1
+                    vikdb health -can-stop -timeout 90s
                     # If that was denied for lack of a root token, give the links time.
                     [ $? != 5 ] || sleep 45
                     vikdb transfer -from-self

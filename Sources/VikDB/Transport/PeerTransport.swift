@@ -342,7 +342,8 @@ package final class PeerTransport {
     /// - Parameter source: where it has dialled from; nil unless it has proved who it is.
     func redial(to member: MemberID, seenAt source: SocketAddress?) {
         guard let link = links[member] else { return }
-        if let source, link.control.linkState != .up { link.peer.noteDial(from: source) }
+        // Even while the link seems to be up, since the peer may have moved without closing it.
+        if let source { link.peer.noteDial(from: source) }
         link.redial()
     }
 

@@ -32,6 +32,8 @@ struct HealthCommand: RemoteCommand {
     private static let readinessInterval: Duration = .milliseconds(200)
     /// Longer, because a node logs each request that uses its root token.
     private static let linkInterval: Duration = .seconds(1)
+    /// How far a member may be behind, and still take the place of another.
+    private static let maxLag: Duration = .seconds(1)
     /// A progress line that wraps cannot be replaced.
     private static let progressWidth: Int = 79
 
@@ -97,12 +99,18 @@ struct HealthCommand: RemoteCommand {
         guard db.endpoints.count == 1 else {
             throw CommandFailure("-can-stop needs exactly one node in -endpoints", status: EX_USAGE)
         }
+        var recentIndex: UInt64 = 0
         func obstacle(_ survey: ClusterSurvey) -> String? {
-            guard let name = survey.reports.first?.nodeId, survey.links.isNeeded(name) else { return nil }
-            return (["the others have no majority without \(name)."] + survey.problems).joined(separator: " ")
+            guard let name = survey.reports.first?.nodeId, survey.links.isNeeded(name, recentIndex: recentIndex) else {
+                return nil
+            }
+            let verdict = "without \(name), no majority is connected, healthy and up to date."
+            return ([verdict] + survey.problems).joined(separator: " ")
         }
         let survey = try await Self.poll(every: Self.linkInterval, until: deadline) {
-            await ClusterSurvey.take(db)
+            recentIndex = await ClusterSurvey.take(db, isBrief: true).view?.commitIndex ?? recentIndex
+            try? await Task.sleep(for: Self.maxLag)
+            return await ClusterSurvey.take(db)
         } obstacle: {
             // With fewer voters, no wait can help.
             $0.links.voterCount >= 3 ? obstacle($0) : nil

@@ -29,16 +29,17 @@ struct ProbeCommand: Subcommand {
         }
     }
 
-    /// All processes of a container have the same environment, so only the arguments are missing.
+    /// A health check gets the container's environment and directory, so only the node's arguments are missing.
     private static func flagsOfNode() throws(CommandFailure) -> Flags {
         let processes = ((try? FileManager.default.contentsOfDirectory(atPath: "/proc")) ?? []).compactMap { pid_t($0) }
         let nodes = processes.compactMap(nodeArguments)
-        guard nodes.count == 1 else {
+        guard nodes.count <= 1 else {
             throw CommandFailure("\(nodes.count) nodes run here; name one with vikdb health -endpoints")
         }
         let command: any ParsableCommand
         do throws(Misuse) {
-            let sources = try SettingSources(commandLine: nodes[0])
+            // Under an emulator, the process has another name.
+            let sources = try SettingSources(commandLine: nodes.first ?? [])
             command = try AllCommands.read(sources.arguments, sources)
         } catch {
             throw CommandFailure(error.sentence)

@@ -3397,6 +3397,7 @@ components:
               type: array
               description: Members connected without encryption. Present only with `-accept-plain-peers`.
               items: {type: string}
+            disk_full: {type: boolean, description: "Present if the node's disk is full."}
             trouble: {type: string, description: Why the node cannot serve. Absent if it can.}
             warnings: {$ref: "#/components/schemas/Warnings"}
     Peer:

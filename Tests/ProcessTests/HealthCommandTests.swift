@@ -35,7 +35,6 @@ extension ProcessTests {
             }
             #expect(try Finished.wait(for: warning, from: ["health", "-links"], at: first).exit == .code(4))
             #expect(try Finished(["health", "-can-stop"], at: first).exit == .code(4))
-            #expect(try Finished(["health", "-can-stop", "-timeout", "50s"], at: [cluster.nodes[1]]).exit == .code(0))
         }
 
         @Test func statusStopsWaitingForAFrozenEndpointAndNamesIt() throws {
@@ -43,6 +42,7 @@ extension ProcessTests {
             defer { extendLifetime(cluster) }
             try cluster.start()
             try Finished.wait(for: "", from: ["health", "-links"], at: cluster.nodes)
+            #expect(try Finished(["health", "-can-stop", "-timeout", "50s"], at: [cluster.nodes[1]]).exit == .code(0))
             cluster.nodes[2].signal(SIGSTOP)
             defer { cluster.nodes[2].signal(SIGCONT) }
             let warning = "vikdb status: node3 does not report its status: it hangs, or a link has just broken.\n"

@@ -306,16 +306,29 @@ import VikCommandLine
         #expect(try cluster.map().isNeeded("n1") == (hasPartner && !areOthersLinked))
     }
 
-    @Test func votersThatAreDownSilentBehindOrInTroubleReplaceNobody() throws {
-        var cluster = Cluster(size: 5)
-        cluster.isolate(5, "refused")
-        #expect(try !cluster.map(from: 1, 2, 3, 4).isNeeded("n1"))
-        #expect(try cluster.map(from: 1, 2, 3).isNeeded("n1"))
-        cluster.fields[4] = ["commit_index": 4]
-        #expect(try cluster.map(from: 1, 2, 3, 4).isNeeded("n1", recentIndex: 5))
-        #expect(try !cluster.map(from: 1, 2, 3, 4).isNeeded("n1", recentIndex: 4))
-        cluster.fields[4] = ["trouble": "the disk is full"]
-        #expect(try cluster.map(from: 1, 2, 3, 4).isNeeded("n1"))
-        #expect(try !cluster.map(from: 1, 2, 3, 4).isNeeded("n4"))
+    private enum Voter: CaseIterable { case healthy, behind, full, troubled, down }
+
+    /// Every state of four other voters, with all reports and with one of them missing.
+    @Test func nodeMayStopOnlyIfReportsProveThatNoServiceIsLost() throws {
+        let states = (2...5).reduce([[Voter]()]) { states, _ in
+            states.flatMap { state in Voter.allCases.map { state + [$0] } }
+        }
+        let fields: [Voter: [String: Any]] = [
+            .behind: ["commit_index": 4], .full: ["disk_full": true], .troubled: ["trouble": "hangs"],
+        ]
+        for others in states {
+            var cluster = Cluster(size: 5)
+            for (node, voter) in zip(2..., others) {
+                cluster.fields[node] = fields[voter]
+                if voter == .down { cluster.isolate(node, "refused") }
+            }
+            func count(_ kinds: Voter...) -> Int { others.count(where: kinds.contains) }
+            let losesReads = count(.down) <= 2 && count(.healthy, .full) < 3
+            let losesWrites = count(.down, .full) <= 2 && count(.healthy) < 3
+            let reports = try (1...5).filter { $0 == 1 || others[$0 - 2] != .down }.map(cluster.report)
+            #expect(LinkMap(reports).isNeeded("n1", recentIndex: 5) == (losesReads || losesWrites), "\(others)")
+            guard losesReads || losesWrites else { continue }
+            #expect(LinkMap(reports.dropLast()).isNeeded("n1", recentIndex: 5), "\(others)")
+        }
     }
 }

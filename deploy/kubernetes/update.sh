@@ -19,15 +19,17 @@ evict() {
         | kube create --raw "/api/v1/namespaces/$namespace/pods/$1/eviction" -f - >/dev/null
 }
 
-# Fails unless all members run and reach each other, which Kubernetes cannot know.
+# Fails unless all members run and reach each other, and can do without this one. Kubernetes cannot know that.
 # shellcheck disable=SC2016  # The shell in the pod expands these.
 check_links() {
     kube exec "$1" --container vikdb -- sh -c '
         [ ! -s /etc/vikdb/root.token ] || export VIKDB_TOKEN_FILE=/etc/vikdb/root.token
-        vikdb health -links >/dev/null
-        status=$?
-        # If that was denied for lack of a root token, give the links time.
-        [ $status = 5 ] && sleep 45 || exit $status' </dev/null
+        vikdb health -links && { [ "$1" -lt 3 ] || vikdb health -can-stop; }
+        case $? in
+            0 | 64) ;;        # Before 0.8, there is no -can-stop.
+            5) sleep 45 ;;    # Denied for lack of a root token, so give the links time.
+            *) exit 1 ;;
+        esac' sh "$replicas" </dev/null >/dev/null
 }
 
 reported=

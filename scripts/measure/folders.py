@@ -106,7 +106,7 @@ def measure_waiters(leader: Node) -> None:
         leader.request("PUT", "/raw/awaited/file-0", "changed")
         assert all(b"changed" in connection.getresponse().read() for connection in connections)
         print(f"a change reaches all of them in {time.monotonic() - start:.2f} s")
-    with waiting(leader, "/watch?prefix=awaited/", {}):
+    with waiting(leader, "/kv/watch?prefix=awaited/", {}):
         print(f"beside {WAITERS} watchers: {cpu_per_put(leader):.0f} µs")
 
 

@@ -28,7 +28,7 @@ extension LinkMap {
     }
 
     /// Why a node's links are missing from the map, unless a broken link explains that.
-    func silence(of node: Node) -> String? {
+    private func silence(of node: Node) -> String? {
         if let report = node.report {
             return report.currentPeers == nil ? report.trouble.map { "\(node.label): \($0)" } : nil
         }

@@ -101,20 +101,6 @@ package struct LinkMap: Sendable {
     /// Whether there is no sign that the node takes part in replication.
     package func isDown(_ node: Node) -> Bool { (node.report == nil || node.isJoining) && isIsolated(node) }
 
-    /// Whether stopping this node may stop the writes of a working cluster.
-    ///
-    /// - Parameter recentIndex: committed a moment ago. Only voters that have it, and no trouble, can take its place.
-    package func isNeeded(_ name: String, recentIndex: UInt64 = 0) -> Bool {
-        let voters = nodes.filter(\.isVoter)
-        func canElect(_ live: [Node]) -> Bool {
-            live.contains { candidate in live.count { !isBroken(between: candidate, and: $0) } > voters.count / 2 }
-        }
-        let live = voters.filter { !isDown($0) }
-        guard live.contains(where: { $0.name == name }), canElect(live) else { return false }
-        let healthy = live.filter { $0.name != name && silence(of: $0) == nil && $0.report?.trouble == nil }
-        return !canElect(healthy.filter { $0.report?.commitIndex ?? recentIndex >= recentIndex })
-    }
-
     package var voterCount: Int { nodes.count(where: \.isVoter) }
 
     /// The smallest sets of voters whose loss would leave no candidate that can exchange messages with a majority. If

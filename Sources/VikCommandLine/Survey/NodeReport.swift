@@ -65,7 +65,8 @@ package struct NodeReport: Decodable, Sendable {
     package let role: String?
     package let peerSecurity: String?
     package let history: HistoryStatus?
-    private let stale: Bool?
+    let diskFull: Bool?
+    let stale: Bool?
     private let peers: [Peer]?
 
     /// Nil if the node hangs, waits to be added, or runs a version before 0.7.

@@ -105,7 +105,8 @@ struct HealthCommand: RemoteCommand {
                 return nil
             }
             let verdict = "without \(name), no majority is connected, healthy and up to date."
-            return ([verdict] + survey.problems).joined(separator: " ")
+            return ([verdict] + survey.links.weaknesses(recentIndex: recentIndex) + survey.problems).joined(
+                separator: " ")
         }
         let survey = try await Self.poll(every: Self.linkInterval, until: deadline) {
             recentIndex = await ClusterSurvey.take(db, isBrief: true).view?.commitIndex ?? recentIndex

@@ -73,6 +73,7 @@ extension JSONWriter {
             let plainPeers = status.members.filter { status.plainPeers.contains($0.id) }
             field("plain_peers", strings: plainPeers.map(\.nodeName))
         }
+        if status.isDiskFull { field("disk_full", true) }
         field("trouble", ifPresent: status.complaint)
     }
 

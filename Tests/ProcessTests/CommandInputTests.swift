@@ -131,7 +131,7 @@ extension ProcessTests {
         @Test func transactionIsNotReadBeyondTheLimitOfOperations() throws {
             let run = try shell.run("{ yes 'get k' | head -900000; echo invalid; } | vikdb txn")
             #expect(run.exit == .code(5))
-            #expect(run.errors.contains("more than 1000 conditions and operations"), "\(run.errors)")
+            #expect(run.errors.contains("holds 1000 conditions"), "\(run.errors)")
         }
     }
 }

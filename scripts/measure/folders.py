@@ -43,11 +43,12 @@ def milliseconds(work: Callable[..., object], *arguments: object) -> float:
 
 
 def sync_command(cluster: Cluster, name: str, count: int, size: int) -> list[str]:
-    """Gives every file new contents first."""
+    """Gives every file new contents first, in lines of 50 characters."""
     directory = pathlib.Path(cluster.directory, name)
     directory.mkdir(exist_ok=True)
     for number in range(count):
-        (directory / f"file-{number}").write_text(os.urandom(size // 2).hex())
+        lines = (os.urandom(25).hex() for _ in range(size // 50))
+        (directory / f"file-{number}").write_text("\n".join(lines))
     return [cluster.nodes[0].program, "sync", str(directory), f"{name}/", "-endpoints", cluster.urls]
 
 
@@ -119,7 +120,7 @@ def main() -> None:
         leader = cluster.wait_for_leader()
         measure_sync(cluster, leader)
         for name, count in (("small", 1000), ("awaited", 100)):
-            subprocess.run(sync_command(cluster, name, count, 100), check=True, stdout=subprocess.DEVNULL)
+            subprocess.run(sync_command(cluster, name, count, 50), check=True, stdout=subprocess.DEVNULL)
         measure_reads(leader, "small")
         measure_reads(leader, "large")
         measure_waiters(leader)

@@ -1,5 +1,4 @@
 import NIOCore
-import VikNetwork
 import VikWire
 
 /// All keys of a prefix in one state.
@@ -17,6 +16,8 @@ struct FolderEncoder: Sendable {
     static let maxBytes: Int = 8 << 20
     /// A control character takes six bytes.
     private static let maxEncodedBytes: Int = 3 * maxBytes
+    /// For each key.
+    private static let punctuationBytes: Int = 6
     private static let advice: String = "read it with /kv/range"
 
     private static let escapes: [[UInt8]] = (0...UInt8(ascii: "\\")).map { byte in
@@ -35,15 +36,15 @@ struct FolderEncoder: Sendable {
         byteCount += bytes
         guard keyCount <= Self.maxKeys else { throw Self.tooLarge("\(Self.maxKeys) keys") }
         guard byteCount <= Self.maxBytes else { throw Self.tooLarge("\(Self.maxBytes >> 20) MiB") }
-        let punctuationBytes = 6 * (items.count + 1)
-        json.reserveCapacity(minimumWritableBytes: bytes + punctuationBytes)
+        json.reserveCapacity(minimumWritableBytes: bytes + Self.punctuationBytes * (items.count + 1))
         for item in items {
-            guard Self.isText(item.key) else { throw Self.notText("the key", item.key) }
-            guard Self.isText(item.value) else { throw Self.notText("the value of", item.key) }
-            if json.readableBytes > 1 { json.writeInteger(UInt8(ascii: ",")) }
-            appendString(item.key)
-            json.writeInteger(UInt8(ascii: ":"))
-            appendString(item.value)
+            if Self.isPlain(item.key), Self.isPlain(item.value) {
+                append(item.key, item.value)
+            } else {
+                guard let key = Self.escaped(item.key) else { throw Self.notText("the key", item.key) }
+                guard let value = Self.escaped(item.value) else { throw Self.notText("the value of", item.key) }
+                append(key, value)
+            }
             guard json.readableBytes <= Self.maxEncodedBytes else {
                 throw Self.tooLarge("\(Self.maxEncodedBytes >> 20) MiB as JSON")
             }
@@ -52,24 +53,52 @@ struct FolderEncoder: Sendable {
 
     mutating func finish(at index: LogIndex) -> FolderObject {
         json.writeStaticString("}\n")
-        let digest = json.withUnsafeReadableBytes { SHA256.digest(of: $0) }
-        let number: UInt64 = digest.prefix(8).reduce(0) { $0 << 8 | UInt64($1) }
+        let number = json.withUnsafeReadableBytes(Hash64.hash)
         // Beyond every real version, and never one of the two that stand for none.
         return FolderObject(json: json, tag: LogIndex(rawValue: number >> 2 | 1 << 62), index: index)
     }
 
-    private mutating func appendString(_ text: [UInt8]) {
-        json.writeInteger(UInt8(ascii: "\""))
-        text.withUnsafeBytes { bytes in
+    private mutating func append(_ key: [UInt8], _ value: [UInt8]) {
+        let isFirst = json.readableBytes == 1
+        json.writeText(atMost: key.count + value.count + Self.punctuationBytes) { text in
+            if !isFirst { text.write(",") }
+            text.write("\"")
+            text.write(bytes: key)
+            text.write("\":\"")
+            text.write(bytes: value)
+            text.write("\"")
+        }
+    }
+
+    /// Whether it is ASCII that needs no escapes. The loop has no branch, so that it is vectorized.
+    private static func isPlain(_ text: [UInt8]) -> Bool {
+        text.withUnsafeBufferPointer { bytes in
+            var marks: UInt8 = 0
+            for position in 0..<bytes.count {
+                let byte = bytes[position]
+                marks |= byte &- 0x20 >= 0x60 ? 1 : 0
+                marks |= byte == UInt8(ascii: "\"") ? 1 : 0
+                marks |= byte == UInt8(ascii: "\\") ? 1 : 0
+            }
+            return marks == 0
+        }
+    }
+
+    /// Nil unless it is UTF-8.
+    private static func escaped(_ text: [UInt8]) -> [UInt8]? {
+        guard isText(text) else { return nil }
+        var result: [UInt8] = []
+        result.reserveCapacity(text.count + text.count / 4)
+        text.withUnsafeBufferPointer { bytes in
             var start = 0
-            for position in bytes.indices where Self.needsEscape(bytes[position]) {
-                json.writeBytes(UnsafeRawBufferPointer(rebasing: bytes[start..<position]))
-                json.writeBytes(Self.escapes[Int(bytes[position])])
+            for position in 0..<bytes.count where needsEscape(bytes[position]) {
+                result += UnsafeBufferPointer(rebasing: bytes[start..<position])
+                result += escapes[Int(bytes[position])]
                 start = position + 1
             }
-            json.writeBytes(UnsafeRawBufferPointer(rebasing: bytes[start...]))
+            result += UnsafeBufferPointer(rebasing: bytes[start...])
         }
-        json.writeInteger(UInt8(ascii: "\""))
+        return result
     }
 
     private static func needsEscape(_ byte: UInt8) -> Bool {

@@ -2443,7 +2443,7 @@ components:
     Lifetimes:
       name: lifetimes
       in: query
-      description: Also counts it as a change that a key starts or ceases to be permanent, as by a touch.
+      description: Also counts it as a change that a key starts or ceases to be permanent, or will expire sooner.
       schema: {type: boolean, default: false}
     KeysOnly:
       name: keys_only

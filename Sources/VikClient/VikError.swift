@@ -68,6 +68,8 @@ public struct VikError: Error, Hashable, CustomStringConvertible {
     public private(set) var currentVersion: UInt64?
     private(set) var currentLease: UInt64?
     package private(set) var origin = Origin.client
+    /// The HTTP status, if a server other than a node has responded.
+    package private(set) var foreignStatus: Int?
 
     /// Whether the token is missing, invalid or insufficient.
     package var isDenial: Bool { code == .unauthorized || code == .forbidden }
@@ -144,6 +146,7 @@ extension VikError {
                     + (outcome == .unknown ? "; the write may have taken effect, or may still do so" : ""),
                 outcome: outcome)
             origin = .otherServer
+            foreignStatus = Int(response.status)
             return
         }
         let code = Self.transientCodes.contains(rejection.code) ? .unavailable : Code(rawValue: rejection.code)

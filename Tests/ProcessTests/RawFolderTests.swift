@@ -63,12 +63,14 @@ extension ProcessTests {
                 """#, prints: "10000", "413", "1", "200", "413", "409", "1")
         }
 
-        @Test(.needsReleaseBuild) func folderIsWholeAmongVeryManyDeletedKeys() throws {
+        @Test(.needsReleaseBuild) func waitersShareOneWholeReadAmongVeryManyDeletedKeys() throws {
             try expect(
                 #"""
                 fill c/m 120000; vikdb delete -prefix c/m >/dev/null; put c/a 1; last=$(vikdb put c/z 2)
-                get c/; get "c/?at=$last"
-                """#, prints: #"{"c/a":"1","c/z":"2"}"#, #"{"c/a":"1","c/z":"2"}"#)
+                get "c/?at=$last"; known="If-None-Match: $(tag c/)"
+                for n in $(seq 40); do get 'c/?wait=100' -H "$known" >got$n & done
+                await_waiters 40; put c/a 3; wait; sort -u got*
+                """#, prints: #"{"c/a":"1","c/z":"2"}"#, #"{"c/a":"3","c/z":"2"}"#)
         }
 
         @Test func rightsMustCoverThePrefixAndLastUntilTheResponse() throws {

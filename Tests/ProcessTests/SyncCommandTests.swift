@@ -314,5 +314,20 @@ extension ProcessTests {
                 undo killed "-endpoints $VIKDB_ENDPOINTS"; vikdb scan
                 """, prints: "65\n6 create 1 delete 1 exit 0\nc/a\told", on: node)
         }
+
+        @Test(.needs(.nginx)) func proxysBodyLimitMakesPartialSyncAndUndoUseSmallerTransactions() throws {
+            let node = try SingleNode()
+            let port = Ports.take()
+            try expect(
+                #"""
+                temporary=$(printf '%s_temp_path tmp; ' client_body proxy fastcgi uwsgi scgi)
+                echo "pid pid; daemon off; master_process off; events {} http { access_log off; $temporary server {
+                    listen 127.0.0.1:\#(port); location / { proxy_pass http://127.0.0.1:\#(node.process.apiPort); } } }" >conf
+                PATH=$PATH:/usr/sbin nginx -p "$PWD" -e log -c conf & trap "kill $!; wait" EXIT
+                export VIKDB_ENDPOINTS=127.0.0.1:\#(port); vikdb health -timeout 50s >/dev/null
+                fill 20 %100000s; status d c/; grep -c -- -partial errors; status d c/ -partial
+                fill 20 x; status d c/; undo out; vikdb get c/20 -output raw | wc -c
+                """#, prints: "exit 5\n1\nexit 0\nexit 0\n100000", on: node)
+        }
     }
 }

@@ -161,10 +161,12 @@ extension ProcessTests {
             #expect(run.output == "permanent before, with a time to live after\n1\n1\n", "\(run.errors)")
         }
 
-        @Test func keysThatArePassedOverAreNamed() throws {
+        @Test(arguments: ["delete", "touch -ttl 10m -any-version"]) func keysThatArePassedOverAreNamed(mistake: String)
+            throws
+        {
             let run = try run(
                 #"""
-                { vikdb put c/good 1; vikdb put c/certificate x -ttl 1h; vikdb delete c/certificate; } >log
+                { vikdb put c/certificate x -ttl 1h; vikdb put c/good 1; vikdb \#(mistake) c/certificate; } >log
                 vikdb undo -prefix c/ -dry-run | grep -c 'to 1 key\|c/certificate\|an earlier change'
                 """#)
             #expect(run.output == "3\n", "\(run.errors)")

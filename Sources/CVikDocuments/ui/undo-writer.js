@@ -90,7 +90,7 @@ export class UndoWriter {
             return result.succeeded ? result.version : null;
         } catch (failure) {
             if (!(failure instanceof Failure)) throw failure;
-            if (failure.code === 'too_large' && steps.length > 1) return null;
+            if (failure.status === 413 && steps.length > 1) return null;
             if (failure.outcome === 'unknown') this.isOutcomeUnknown = true;
             throw failure;
         }

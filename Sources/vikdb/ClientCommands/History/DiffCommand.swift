@@ -57,6 +57,8 @@ struct DiffCommand: RemoteCommand {
         var header = [Terminal.bold("--- \(key)\t\(oldOrigin)"), Terminal.bold("+++ \(key)\t\(newOrigin)")]
         if let before = difference.before, new != nil, before.expires != difference.after.expires {
             header.append("\(Self.lifetime(of: before)) before, \(Self.lifetime(of: difference.after)) after")
+        } else if old == new {
+            header.append("its time to live was shortened")
         }
         if old == new { return header }
         guard let before = (old ?? "").printableText, let after = (new ?? "").printableText else {

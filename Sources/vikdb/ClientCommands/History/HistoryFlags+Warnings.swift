@@ -33,9 +33,7 @@ extension HistoryFlags {
         var names = expiring.prefix(UndoPlan.examplesPerAction).map { text(of: $0.key) }
         if expiring.count > names.count { names.append("\(expiring.count - names.count) more") }
         if entries.count == Self.maxScannedKeys { names.append("any after the first \(entries.count) keys") }
-        guard !names.isEmpty else { return }
-        let list = names.joined(separator: ", ")
-        StandardError.warn(
-            command, "this node is too old to show whether keys that expire were permanent. Unchecked: " + list)
+        let list = names.isEmpty ? "" : ". Unchecked: " + names.joined(separator: ", ")
+        StandardError.warn(command, "this node is too old to show that a key got a time to live" + list)
     }
 }

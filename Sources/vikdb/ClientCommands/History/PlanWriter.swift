@@ -27,6 +27,7 @@ struct PlanWriter: Sendable {
     private static let keysPerTransaction: Int = 64
     /// A node may be set to accept less. A transaction that it rejects as too large is divided.
     private static let bytesPerTransaction: Int = 512 << 10
+    private static let minBytesPerSecond: Int = 128 << 10
 
     let db: VikClient
 
@@ -39,6 +40,10 @@ struct PlanWriter: Sendable {
     ///
     /// - Returns: its version; nil if one of the keys has changed.
     func writeAtomically(_ steps: [UndoStep]) async throws -> UInt64? {
+        // The timeout is for a silent cluster, and must leave time to send megabytes over a slow link.
+        let uploadTime: Duration = .seconds(steps.reduce(0) { $0 + $1.entryBytes } / Self.minBytesPerSecond)
+        var db = db.withTimeout(db.timeout + uploadTime)
+        db.attemptTimeouts.maxAttempt += uploadTime
         let result = try await db.transaction(if: steps.map { .version(of: $0.key, .equal, $0.version) }) {
             operations in
             for step in steps {
@@ -56,7 +61,7 @@ struct PlanWriter: Sendable {
     func writeWhole(_ steps: [UndoStep]) async throws -> UInt64? {
         do {
             return try await writeAtomically(steps)
-        } catch let error as VikError where error.code == .tooLarge && steps.count > 1 {
+        } catch let error as VikError where error.isSizeRejection && steps.count > 1 {
             return nil
         }
     }
@@ -146,4 +151,9 @@ struct PlanWriter: Sendable {
         guard entry.value == step.value, !expires else { return nil }
         return entry.version
     }
+}
+
+extension VikError {
+    /// A proxy may have a lower limit than the nodes.
+    var isSizeRejection: Bool { code == .tooLarge || (foreignStatus == 413 && outcome == .notApplied) }
 }

@@ -90,7 +90,8 @@ struct UndoCommand: RemoteCommand {
         try await carryOut(plan, planner) { try UndoDirectory.createRecord(plan, cluster: clusterID) }
         if let count = plan.counts[.claimed] {
             throw CommandFailure(
-                "\(UndoOutput.keys(count)) that had a permanent value will expire; the plan says how to restore it",
+                "\(UndoOutput.keys(count)) with a permanent value then will expire. The plan has commands to restore "
+                    + "up to \(UndoPlan.examplesPerAction) at a time",
                 status: ClusterStatus.rejected)
         }
     }

@@ -67,6 +67,8 @@ struct UndoRun {
 
     /// - Returns: whether these are all steps of the undo, and one transaction has written them.
     private func writeIfWhole(_ items: [PlanWriter.Item]) async throws -> Bool {
+        // The whole plan may be what has failed before.
+        guard !record.journal.mayHaveWritten else { return false }
         let bytes = items.reduce(0) { $0 + $1.step.entryBytes }
         guard items.count == record.header.steps, PlanWriter.fits(count: items.count, bytes: bytes) else {
             return false

@@ -19,7 +19,7 @@ struct SyncWriter {
         let version: UInt64?
         do {
             version = try await PlanWriter(db: db).writeAtomically(steps)
-        } catch let error as VikError where error.code == .tooLarge {
+        } catch let error as VikError where error.isSizeRejection {
             throw Self.oversizedKey(error, among: steps) ?? Self.tooLarge(plan.count, error)
         } catch let error as VikError where error.outcome == .unknown {
             throw CommandFailure("\(error.message). Run the command again", status: ClusterStatus.unknown)
@@ -56,7 +56,8 @@ struct SyncWriter {
             let mayPass = [ClusterStatus.unknown, ClusterStatus.unavailable].contains(failure.status)
             throw CommandFailure(
                 "\(failure.sentence). \(output.writtenCount) of \(changes.count) changes are known to be written; "
-                    + "\(mayPass ? "" : "fix the cause, and ")run the command again to finish", status: failure.status)
+                    + "\(mayPass ? "" : "fix the cause, and ")run the command again to finish"
+                    + (mayPass ? ", on a slow link with a longer -timeout" : ""), status: failure.status)
         }
         guard output.conflictCount == 0 else {
             throw CommandFailure(
@@ -109,10 +110,10 @@ struct SyncWriter {
 
     /// - Parameter rejection: nil if no node was asked, because none could accept the transaction.
     private static func tooLarge(_ count: Int, _ rejection: VikError? = nil) -> CommandFailure {
-        let cause = rejection.map { " The node responded: \($0.message)" } ?? ""
+        let cause = rejection.map { " The response was: \($0.message)" } ?? ""
         return CommandFailure(
             "the changes to \(UndoOutput.keys(count)) do not fit in one transaction, so none can be written. One holds "
-                + "1000 keys and 8 MiB, unless the nodes are older or allow less. To use several, add -partial. To stay "
+                + "1000 keys and 8 MiB, but older nodes and proxies may allow less. To use several, add -partial. To stay "
                 + "atomic, see \"Larger directories\" in docs/reloading.md.\(cause)", status: ClusterStatus.rejected)
     }
 

@@ -88,7 +88,7 @@ struct VersionScan {
                 if existed { add(key, change) }
             } else if !isTouch {
                 add(key, change)
-            } else if query.includesLifetimes, existed, try version(withValue: false).expiration == nil {
+            } else if query.includesLifetimes, existed, change.hasOtherLifetime(than: try version(withValue: false)) {
                 change.touched = written
                 add(key, change)
             }
@@ -109,7 +109,7 @@ struct VersionScan {
         let existed = try move(within: key, to: states.lowerBound) && !InternalKey.isDelete(cursor.key)
         var before = existed ? try put(of: key, withValue: true) : nil
         steps += Self.valueBytes(change, before) / Self.bytesPerStep
-        let hasOtherLifetime = (change.expiration == nil) != (before?.expiration == nil)
+        let hasOtherLifetime = before.map(change.hasOtherLifetime) ?? false
         guard change.value != before?.value || (query.includesLifetimes && hasOtherLifetime) else { return }
         if query.isKeysOnly {
             change.value?.removeAll()
@@ -118,7 +118,7 @@ struct VersionScan {
         add(key, change, before: before)
     }
 
-    /// If the key was only touched since the first state, this is the touch at the cursor, or nil if that does not count.
+    /// If the key was only touched since the first state, this is that touch, or nil if it does not count.
     private mutating func lastPut(of key: [UInt8]) throws(StorageError) -> KeyVersion? {
         if try version(withValue: false).version > states.lowerBound { return try put(of: key, withValue: true) }
         guard query.includesLifetimes else { return nil }
@@ -197,5 +197,13 @@ struct VersionScan {
         let newBytes: Int = change.value?.count ?? 0
         let oldBytes: Int = before?.value?.count ?? 0
         return newBytes + oldBytes
+    }
+}
+
+extension KeyVersion {
+    /// A renewal does not count, since it loses nothing and there are many.
+    fileprivate func hasOtherLifetime(than earlier: KeyVersion) -> Bool {
+        if case .at(let deadline) = expiration, case .at(let former) = earlier.expiration { return deadline < former }
+        return (expiration == nil) != (earlier.expiration == nil)
     }
 }

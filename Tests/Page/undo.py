@@ -60,7 +60,12 @@ def write(node, prefix, writes):
 
 def stored_items(node, prefix):
     query = f"prefix={base64.urlsafe_b64encode(prefix).decode()}&encoding=base64&limit=10000"
-    return json.loads(node.request("GET", f"/kv/range?{query}"))["items"]
+    items, next_path = [], f"/kv/range?{query}"
+    while next_path:
+        page = json.loads(node.request("GET", next_path))
+        items += page["items"]
+        next_path = page.get("next_path")
+    return items
 
 
 def expect_state(node, prefix, states):

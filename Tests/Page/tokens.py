@@ -156,7 +156,7 @@ def offers_what_a_token_allows(page, cluster):
     expect_calm(page)
 
     page.open_key("app/config/a")
-    expect([page.is_seen("#read-only"), page.count("#editor button:disabled")], [True, 4])
+    expect([page.is_seen("#read-only"), page.count("#editor button:disabled")], [True, 5])
     page.open_key("app/jobs/1")
     page.save("2")
     page.browser.click("#new-key")

@@ -20,7 +20,8 @@ build() {
     mkdir -p "$archives"
     # Newer builds of libcrypto use zstd.
     ln -sf "$libraries"/lib{deflate,crypto,zstd}.a "$archives/"
-    for package in libdeflate libcrypto; do
+    # zlib stays shared, but its own file would put the system's folder first in the search path.
+    for package in zlib libdeflate libcrypto; do
         # SwiftPM does not read Libs.private, which a static link needs.
         needed=$(pkg-config --static --libs-only-l "$package")
         sed -e "s|^libdir=.*|libdir=$archives|" -e "s|^Libs:.*|Libs: -L\${libdir} $needed|" \

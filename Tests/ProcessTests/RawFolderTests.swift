@@ -84,5 +84,24 @@ extension ProcessTests {
                 vikdb token delete reader >/dev/null; put c/d/secret 1; wait; cat waited
                 """#, prints: "200", "403", "403", "401")
         }
+
+        /// Together the responses exceed `-max-answer-memory`, and none is read until all have begun.
+        @Test func slowWaitersShareOneBodyAndKeepTheirConnections() throws {
+            try expect(
+                #"""
+                for n in $(seq 8); do yes abcdefghij | head -c 1000000 | put c/$n -file -; done
+                python3 - ${VIKDB_ENDPOINTS#*//} $(tag c/) <<'END' &
+                import http.client, json, sys
+                clients = [http.client.HTTPConnection(sys.argv[1]) for _ in range(40)]
+                for client in clients:
+                    client.request("GET", "/raw/c/?wait=100", headers={"If-None-Match": sys.argv[2]})
+                responses = [client.getresponse() for client in clients]
+                print([len(json.loads(body)) for body in {response.read() for response in responses}])
+                clients[0].request("GET", "/raw/c/new")
+                print(clients[0].getresponse().read().decode())
+                END
+                await_waiters 40; put c/new done; wait
+                """#, prints: "[9]", "done")
+        }
     }
 }

@@ -80,10 +80,9 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
     private var sweeper: RepeatedTask?
     /// Bytes held per slot for large incoming bodies, and for large responses that clients have not read yet.
     private var bodies: Quota<Int>
-    private var answers: Quota<Int>
+    private var answers: ResponseMemory
     private var pages: PageQueue
-    private var folders: FolderQueue
-    private var catchUps = CatchUpQueue()
+    private let sharedReads: SharedReads
     private let abandoned = AbandonedRequests()
     /// Some clients close their side right after a request and still wait for the response. One that does so at least
     /// this much later has given up.
@@ -114,9 +113,9 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
         timeouts = HTTPExchange.Timeouts(options)
         checkInterval = max(.tick, .milliseconds(Int(options.acknowledgementInterval.wholeMilliseconds)))
         bodies = Quota(limit: options.maxCollectedBytes)
-        answers = Quota(limit: options.maxUnsentBytes)
+        answers = ResponseMemory(limit: options.maxUnsentBytes)
         pages = PageQueue(limit: options.maxPages)
-        folders = FolderQueue(limit: options.maxPages)
+        sharedReads = SharedReads(eventLoop: eventLoop, service: service, maxFolders: options.maxPages)
         feed = ChangeFeed(eventLoop: eventLoop, service: service, options)
         turns = TurnScheduler(eventLoop: eventLoop, service: service)
     }
@@ -262,7 +261,7 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
     func remove(slot: Int) {
         eventLoop.preconditionInEventLoop()
         cancelRequest(slot: slot)
-        answers.remove(slot)
+        answers.remove(slot: slot)
         if let seat = slots[slot].seat { budget.release(seat) }
         slots[slot].seat = nil
         slots[slot].connection = nil
@@ -305,10 +304,10 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
                 service.read(query, options, for: $0)
             }
         case .readFolder(let query, _):
-            let requestID = nextRequestID(slot: slot)
-            if let read = folders.add(requestID, for: query, token: token(of: slot), of: source(of: slot)) {
-                begin(read)
-            }
+            sharedReads.read(
+                query, for: nextRequestID(slot: slot), of: source(of: slot), token: token(of: slot),
+                replyingTo: sinks.folders
+            ) { [self] in self.slot(of: $0) != nil }
         case .administer(let request, let forwards, let stamp, _):
             service.administer(
                 request, forwards: forwards, stamp: stamp,
@@ -317,40 +316,13 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
             service.report(subject, of: nodeName, for: Caller(sinks.reports, requestID: nextRequestID(slot: slot)))
         case .catchUp(let bytes):
             guard holdBody(bytes, slot: slot) else { throw .tooManyBodies }
-            let startsRead = catchUps.add(nextRequestID(slot: slot))
-            if startsRead { catchUp() }
+            sharedReads.catchUp(for: nextRequestID(slot: slot), replyingTo: sinks.catchUps)
         case .backUp(let options, _): backUp(.begin(options), slot: slot)
         case .watch(let request, _, _):
             guard let connection = slots[slot].connection else { return }
             try feed.add(request, for: connection, slot: slot, of: source(of: slot))
             connection.markAsLongPoll()
         }
-    }
-
-    private func begin(_ read: FolderQueue.Read) {
-        let scan = FolderScan(query: read.query, token: read.token, service: service, eventLoop: eventLoop) {
-            [self, waiting = sinks.folders] outcome in
-            waiting.deliver(read.requests.map { Reply(requestID: $0, outcome: outcome) })
-            eventLoop.execute { [self] in
-                if let next = folders.finish(read, isAwaited: { slot(of: $0) != nil }) { begin(next) }
-            }
-        }
-        scan.start()
-    }
-
-    /// Starts the one linearizable read that the requests in the ``CatchUpQueue`` share.
-    private func catchUp() {
-        let sink = ReplySink<ReadOutcome> { [self, waiting = sinks.catchUps] replies in
-            eventLoop.execute { [self] in
-                let outcome = replies[0].outcome
-                let isServed = if case .served = outcome { true } else { false }
-                let (requests, startsRead) = catchUps.finish(isServed: isServed)
-                waiting.deliver(requests.map { Reply(requestID: $0, outcome: outcome) })
-                // Once the loop has stopped, new sinks would retain it.
-                if startsRead, storedSinks != nil { catchUp() }
-            }
-        }
-        service.read(TypedQuery.nothing.query, .linearizable, for: Caller(sink, requestID: 0))
     }
 
     func backUp(_ step: BackupStep, slot: Int) {
@@ -458,14 +430,27 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
 
     /// Reserves `count` bytes for a response until ``releaseAnswer(_:slot:)``. Returns false if there is no room.
     func holdAnswer(_ count: Int, slot: Int) -> Bool {
-        guard let displaced = answers.take(count, for: slot, of: source(of: slot)) else { return false }
+        makeRoom(closing: answers.hold(count, slot: slot, of: source(of: slot)))
+    }
+
+    /// The same for a body that other connections may be sending too, until ``stopSharing(slot:)``.
+    func share(_ body: ByteBuffer, slot: Int) -> Bool {
+        makeRoom(closing: answers.share(body, slot: slot, of: source(of: slot)))
+    }
+
+    func stopSharing(slot: Int) {
+        answers.stopSharing(slot: slot)
+    }
+
+    private func makeRoom(closing displaced: [Int]?) -> Bool {
+        guard let displaced else { return false }
         // Their responses are partly sent, so no error response can follow.
         for slot in displaced { slots[slot].connection?.close() }
         return true
     }
 
     func releaseAnswer(_ count: Int, slot: Int) {
-        answers.release(count, of: slot)
+        answers.release(count, slot: slot)
     }
 
     // MARK: Time and shutdown
@@ -516,6 +501,7 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
         guard let drained, connectionCount == 0 else { return }
         sweeper?.cancel()
         storedSinks = nil
+        sharedReads.stop()
         drained.succeed()
     }
 }

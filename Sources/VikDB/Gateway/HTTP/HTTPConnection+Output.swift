@@ -113,18 +113,48 @@ extension HTTPConnection {
         if dialect.needsCleanup { request?.cleanUp() }
         // A stream that has begun cannot be followed by another response.
         guard source == nil else { return close() }
-        guard case .respond(let framing) = report(.answer(closes: closes)) else { return close() }
-        if let client { request?.audit(by: client, response.status, because: reason) }
-        if let timer, let request { loop.note(timer, request.method, request.endpoint, response.status) }
-        let sendsBodyApart = response.hasSharedBody && !framing.omitsBody
-        let bytes = sendsBodyApart ? response.body : encoded(response, framing)
         guard let slot else { return close() }
+        if response.hasLargeSharedBody, case .waiting(let framing) = exchange.state, !framing.omitsBody {
+            guard loop.share(response.body, slot: slot) else { return answer(.tooManyAnswers) }
+            record(response.status, because: reason)
+            write(encoded(response, ResponseFraming(framing.connection, omitsBody: true)))
+            return sendPart(of: response.body, slot: slot)
+        }
+        guard case .respond(let framing) = report(.answer(closes: closes)) else { return close() }
+        record(response.status, because: reason)
+        let bytes = encoded(response, framing)
         if hold(bytes, slot: slot) {
-            if sendsBodyApart { write(encoded(response, ResponseFraming(framing.connection, omitsBody: true))) }
             write(bytes)
         } else {
             write(encoded(withoutValues?() ?? self.response(to: .tooManyAnswers), framing))
         }
+        endResponse(framing)
+    }
+
+    /// Sends the next part of a shared body. TLS copies what it is given, so a part is too small to be counted.
+    func sendPart(of body: ByteBuffer, slot: Int) {
+        var rest = body
+        if !loop.isStopping, let part = rest.readSlice(length: GatewayOptions.countedAnswerBytes - 1) {
+            source = .sharedBody(rest)
+            perform(report(.part))
+            return write(part, isPart: true)
+        }
+        source = nil
+        loop.stopSharing(slot: slot)
+        guard hold(rest, slot: slot), case .respond(let framing) = report(.answer(closes: false)) else {
+            return close()
+        }
+        // A slice would keep the whole body alive.
+        write(ByteBuffer(buffer: rest))
+        endResponse(framing)
+    }
+
+    private func record(_ status: HTTPStatus, because reason: String?) {
+        if let client { request?.audit(by: client, status, because: reason) }
+        if let timer, let request { loop.note(timer, request.method, request.endpoint, status) }
+    }
+
+    private func endResponse(_ framing: ResponseFraming) {
         if framing.connection == .close { return linger() }
         request = nil
         isRejectedWrite = false

@@ -60,6 +60,8 @@ final class HTTPConnection: ChannelDuplexHandler {
     enum PartSource {
         case backup(UInt64)
         case feed
+        /// What is left of a body that other connections may be sending too.
+        case sharedBody(ByteBuffer)
     }
 
     enum Input {
@@ -282,6 +284,12 @@ final class HTTPConnection: ChannelDuplexHandler {
             switch source {
             case .backup(let id): loop.backUp(.next(id), slot: slot)
             case .feed: loop.feed.partWasSent(slot)
+            case .sharedBody(let rest):
+                loop.eventLoop.assumeIsolated().execute { [self] in
+                    guard self.slot != nil else { return }
+                    sendPart(of: rest, slot: slot)
+                    resume()
+                }
             }
         case .reject(let reason): reject(reason)
         case .linger: linger()

@@ -91,8 +91,10 @@ package struct Response {
         body = json.bytes
     }
 
-    /// Whether many clients may get this body, so that it is not copied for each.
-    var hasSharedBody: Bool { if case .folder = content { status == .ok } else { false } }
+    private var isFolder: Bool { if case .folder = content { true } else { false } }
+
+    /// Whether many clients may get this body, and it is too large to be copied for each.
+    var hasLargeSharedBody: Bool { body.readableBytes >= GatewayOptions.countedAnswerBytes && isFolder }
 
     /// Head and body, ready to be sent.
     ///
@@ -151,8 +153,7 @@ package struct Response {
             head.write(string: "Content-Type: \(document.mediaType)\r\nX-Content-Type-Options: nosniff\r\n")
             head.write(string: "Referrer-Policy: no-referrer\r\nContent-Security-Policy: \(Self.pagePolicy)\r\n")
         case .bytes, .folder:
-            head.write(
-                hasSharedBody ? "Content-Type: application/json\r\n" : "Content-Type: application/octet-stream\r\n")
+            head.write(isFolder ? "Content-Type: application/json\r\n" : "Content-Type: application/octet-stream\r\n")
             // A value may be a web page, which must not run with this server's origin.
             head.write("X-Content-Type-Options: nosniff\r\n")
             head.write("Content-Security-Policy: default-src 'none'; sandbox\r\n")

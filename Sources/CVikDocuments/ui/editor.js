@@ -292,6 +292,7 @@ export class Editor {
             this.#isSending = false;
         }
         this.on.written();
+        if (operation.op === 'touch') this.#follow(key, { version: this.#version, expires_in: operation.ttl });
         if (this.#isChanged()) notify(byId('notice'), 'Done. Your text is not saved yet.');
         else await this.open(key);
     }

@@ -7,8 +7,7 @@ import VikWire
 /// The block cache compared with a dictionary: it returns what was inserted, and stays within its limit.
 @Suite struct BlockCacheTests {
     private func block(_ file: UInt64, _ offset: UInt64, bytes: Int) -> Block {
-        let memory = UnsafeMutableRawPointer.allocate(byteCount: bytes, alignment: 8)
-        return Block(adopting: memory, count: bytes, path: "\(file)", offset: offset)
+        Block(copying: Array(repeating: 0, count: bytes), path: "\(file)", offset: offset)
     }
 
     @Test(arguments: Seeds.list(8)) func returnsWhatWasPut(seed: UInt64) {

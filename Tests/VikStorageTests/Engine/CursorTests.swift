@@ -100,9 +100,7 @@ struct CursorTests {
     }
 
     private static func block(_ bytes: [UInt8]) -> Block {
-        let memory = UnsafeMutableRawBufferPointer.allocate(byteCount: bytes.count, alignment: 8)
-        memory.copyBytes(from: bytes)
-        return Block(adopting: memory.baseAddress!, count: bytes.count, path: "/db/1.sst", offset: 0)
+        Block(copying: bytes, path: "/db/1.sst", offset: 0)
     }
 
     /// Contents that no writer produces are an error when the block is read, even if the checksum matches.

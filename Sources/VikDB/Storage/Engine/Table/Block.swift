@@ -12,8 +12,7 @@ import VikWire
 /// Each key leaves out the bytes that it shares with the one before, except at restarts. LevelDB's blocks are built the
 /// same way (doc/table_format.md).
 ///
-/// `@unchecked Sendable`: the bytes are never written after `init`, and the other properties are never written after
-/// ``checkEntries()``, which runs before other threads see the block.
+/// `@unchecked Sendable`: nothing is written after ``checkEntries()``, which runs before other threads see the block.
 package final class Block: @unchecked Sendable {
     package let bytes: UnsafeRawBufferPointer
     /// Offset at which the entries end, and number of restarts; both 0 until ``checkEntries()`` has run.
@@ -23,15 +22,24 @@ package final class Block: @unchecked Sendable {
     package let path: String
     package let offset: UInt64
 
-    /// Takes ownership of `bytes`, of which the first `count` are the contents.
-    package init(adopting bytes: UnsafeMutableRawPointer, count: Int, path: String, offset: UInt64) {
-        self.bytes = UnsafeRawBufferPointer(start: bytes, count: count)
+    /// All of the block's memory, which begins with ``bytes``. Only its creator writes to it.
+    let buffer: UnsafeMutableRawBufferPointer
+
+    /// A block whose `count` bytes, and `extra` more after them, are yet to be written.
+    init(count: Int, extra: Int = 0, path: String, offset: UInt64) {
+        buffer = BlockBuffers.shared.take(count + extra)
+        bytes = UnsafeRawBufferPointer(start: buffer.baseAddress, count: count)
         self.path = path
         self.offset = offset
     }
 
+    package convenience init(copying contents: [UInt8], path: String, offset: UInt64) {
+        self.init(count: contents.count, path: path, offset: offset)
+        buffer.copyBytes(from: contents)
+    }
+
     deinit {
-        bytes.deallocate()
+        BlockBuffers.shared.giveBack(buffer)
     }
 
     /// Like ``checkEntries()``, for a block that this process has built.
@@ -172,8 +180,8 @@ extension Block {
             throw damaged("a compressed block of \(bytes.count) bytes says that it holds \(rawBytes)")
         }
         try ReadMeter.count(max(rawBytes - bytes.count, 0))
-        let raw = UnsafeMutableRawBufferPointer.allocate(byteCount: rawBytes, alignment: 8)
-        let block = Block(adopting: raw.baseAddress!, count: rawBytes, path: path, offset: offset)
+        let block = Block(count: rawBytes, path: path, offset: offset)
+        let raw = UnsafeMutableRawBufferPointer(mutating: block.bytes)
         // The state for decompression is small, so setting it up for each block costs little.
         var zlib = ChunkDecompressor()
         guard zlib.decompress(stream, into: raw) else {

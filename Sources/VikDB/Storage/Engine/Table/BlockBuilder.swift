@@ -67,12 +67,9 @@ package struct BlockBuilder: ~Copyable {
 extension Block {
     /// The entries that were added to `builder`, of which there must be at least one.
     convenience init(_ builder: inout BlockBuilder, path: String, offset: UInt64) {
-        var copy = UnsafeMutableRawBufferPointer(start: nil, count: 0)
-        builder.finish { contents in
-            copy = .allocate(byteCount: contents.readableBytes, alignment: 8)
-            contents.withUnsafeReadableBytes { copy.copyMemory(from: $0) }
-        }
-        self.init(adopting: copy.baseAddress!, count: copy.count, path: path, offset: offset)
+        var contents: [UInt8] = []
+        builder.finish { contents = Array(buffer: $0) }
+        self.init(copying: contents, path: path, offset: offset)
         locateRestarts()
     }
 }

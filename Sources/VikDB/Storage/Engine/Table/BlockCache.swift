@@ -119,7 +119,7 @@ private struct ClockCache {
     }
 
     mutating func insert(_ block: Block, for key: BlockCache.Key, _ hash: UInt64) {
-        let cost = block.bytes.count + Self.overhead
+        let cost = block.buffer.count + Self.overhead
         guard cost <= capacity, position(of: key, hash) == nil else { return }
         while bytes + cost > capacity { evictNext() }
         bytes += cost

@@ -56,9 +56,7 @@ struct BlockIndex: Sendable {
         }
         bytes += groups
         withUnsafeBytes(of: UInt32(count)) { bytes += $0 }
-        let copy = UnsafeMutableRawPointer.allocate(byteCount: bytes.count, alignment: 8)
-        copy.copyMemory(from: bytes, byteCount: bytes.count)
-        encoded = Block(adopting: copy, count: bytes.count, path: file.path, offset: file.footer.index.offset)
+        encoded = Block(copying: bytes, path: file.path, offset: file.footer.index.offset)
     }
 
     /// The number of data blocks.

@@ -110,9 +110,9 @@ package struct TableFile: Sendable {
     /// - Parameter count: the bytes to read, which may go on after the block's contents.
     private func read(_ handle: BlockHandle, count: Int, mayWait: Bool) throws(StorageError) -> Block {
         try ReadMeter.count(count)
-        let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: count, alignment: 8)
-        let block = Block(
-            adopting: buffer.baseAddress!, count: Int(handle.length), path: file.path, offset: handle.offset)
+        let length = Int(handle.length)
+        let block = Block(count: length, extra: count - length, path: file.path, offset: handle.offset)
+        let buffer = UnsafeMutableRawBufferPointer(rebasing: block.buffer[..<count])
         if mayWait {
             let found = try file.read(at: handle.offset, into: buffer)
             guard found == count else { throw block.damaged("a block is cut off") }

@@ -41,7 +41,7 @@ SAMPLES_PER_LEADER = 12
 RESOURCE_TOLERANCE = 1.1
 TIME_TOLERANCE = 1.5
 MIB = 1 << 20
-# The sum of docs/benchmarking.md for NODE_FLAGS, without the margin for glibc's arenas that a longer run needs.
+# The sum of docs/benchmarking.md for NODE_FLAGS.
 MAX_NODE_MIB = 68
 
 

@@ -42,6 +42,9 @@ enum NodeProgram {
                 wanted: flags.limits.maxConnections, httpThreads: settings.httpThreads, logger: logger)
             settings.engine.maxOpenTables += descriptors.extraTables(
                 connections: settings.gateway.maxConnections, httpThreads: settings.httpThreads)
+            let memory = MemoryBudget(settings.engine)
+            memory.warnIfAboveLimit(logger)
+            memory.startTrimming()
             let founding = try Founding(flags)
             started = try start(settings, founding, signals, reloading, logger) { members in
                 termination.withLock { termination in

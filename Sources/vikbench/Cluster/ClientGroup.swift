@@ -27,11 +27,26 @@ final class ClientGroup<System: SystemUnderTest> {
         try eventLoop.flatSubmit { [session] in session.value.run(length, clients: clients, label: label) }.wait()
     }
 
+    /// Like ``run(_:clients:label:)``, but a first signal only ends the run.
+    func runUntilSignal(_ length: RunLength, clients: Int, label: String) throws -> RunFigures {
+        let figures = eventLoop.flatSubmit { [session] in session.value.run(length, clients: clients, label: label) }
+        return try Interruption.intercepting {
+            try figures.wait()
+        } onSignal: { [eventLoop, session] in
+            printNotice("ending the run and reading its keys back; another signal stops at once")
+            eventLoop.execute { session.value.interrupt() }
+        }
+    }
+
+    func uncheckedPuts() throws -> Int {
+        try eventLoop.submit { [session] in session.value.uncheckedPuts }.wait()
+    }
+
     func connect(clients: Int) throws {
         try eventLoop.flatSubmit { [session] in session.value.connect(clients: clients) }.wait()
     }
 
-    func readBack(node: Int, label: String) throws -> ReadBackFigures {
+    func readBack(node: Int?, label: String) throws -> ReadBackFigures {
         try eventLoop.flatSubmit { [session] in session.value.readBack(node: node, label: label) }.wait()
     }
 

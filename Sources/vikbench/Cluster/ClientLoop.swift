@@ -109,10 +109,14 @@ final class ClientLoop<Source: OperationSource> {
         begin(client)
     }
 
-    /// Retires the waiting clients. The others retire when their attempts end.
     private func stop(after failure: AttemptFailure) {
         let silence = "nothing succeeded for \(secondsText(retries.timeout)): "
-        stopReason = (failure.kind == .permanent ? "" : silence) + failure.reason
+        stop(because: (failure.kind == .permanent ? "" : silence) + failure.reason)
+    }
+
+    /// Retires the waiting clients. The others retire when their attempts end.
+    func stop(because reason: String) {
+        stopReason = reason
         for client in clients.indices {
             guard let timer = clients[client].timer else { continue }
             timer.cancel()
@@ -144,7 +148,7 @@ final class ClientLoop<Source: OperationSource> {
     }
 
     private func progressText(at now: NIODeadline) -> String {
-        let done = grouped(Int(record.puts.totalCount + record.gets.totalCount))
+        let done = grouped(record.successes)
         let scale = source.total.map { "of \(grouped($0))" } ?? "in \(Int((now - began).inSeconds)) s"
         return "\(done) \(scale)" + (lastFailure.time > lastSuccess ? ", retrying: \(lastFailure.cause)" : "")
     }

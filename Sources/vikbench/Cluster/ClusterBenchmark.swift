@@ -44,7 +44,11 @@ struct ClusterBenchmark {
         for notice in cluster.notices { printNotice(notice) }
         let clients = try httpClients(cluster.targets, cluster.trust, token: cluster.token)
         defer { clients.stop() }
-        try measure(clients) { nil }
+        do {
+            try measure(clients) { nil }
+        } catch {
+            throw BenchmarkError(cluster.explained("\(error)"))
+        }
         try readBack(clients, obstacle: cluster.obstacle)
     }
 
@@ -71,16 +75,31 @@ struct ClusterBenchmark {
         for run in 1...plan.runs {
             let text = plan.runs == 1 ? "\(plan.unit)s" : "run \(run) of \(plan.runs)"
             for count in plan.clients {
+                try checkLatestPuts(clients)
                 let figures = try withCounters(counters) {
-                    try clients.run(plan.length, clients: count, label: label(text, count))
+                    try clients.runUntilSignal(plan.length, clients: count, label: label(text, count))
                 }
                 results.update { $0.add(figures, clients: count) }
+                try countUncheckedPuts(clients)
+                if Interruption.interceptedSignal != nil { return }
                 if let reason = figures.stopReason { throw BenchmarkError(reason) }
                 guard figures.acknowledged > 0 else {
                     throw BenchmarkError("no put was acknowledged: \(figures.firstFailure ?? "none was sent")")
                 }
             }
         }
+    }
+
+    /// Reads what has been written since the last check, before the next load overwrites it.
+    func checkLatestPuts<System>(_ clients: ClientGroup<System>) throws {
+        let figures = try clients.readBack(node: nil, label: "checking the puts so far")
+        results.update { $0.wrongValues.add(figures.wrongValues) }
+        guard figures.checked == figures.keys else { throw BenchmarkError(figures.obstacle ?? "no response") }
+    }
+
+    func countUncheckedPuts<System>(_ clients: ClientGroup<System>) throws {
+        let count = try clients.uncheckedPuts()
+        results.update { $0.uncheckedPuts = count }
     }
 
     /// - Parameter obstacle: why a node is not worth trying, if that is known.
@@ -99,6 +118,7 @@ struct ClusterBenchmark {
     }
 
     private func warmUp<System>(_ clients: ClientGroup<System>, count: Int) throws {
+        try checkLatestPuts(clients)
         let figures = try clients.run(plan.warmup, clients: count, label: label("warm-up", count))
         results.update { $0.wrongValues.add(figures.wrongValues) }
         if let reason = figures.stopReason { throw BenchmarkError(reason) }

@@ -1,4 +1,5 @@
 import ArgumentParser
+import Glibc
 import VikClient
 import VikCommandLine
 import VikDB
@@ -24,7 +25,8 @@ struct ClusterCommand: ParsableCommand {
             pauses show in full; use enough clients for all pending operations. A failed operation is retried until \
             --timeout, and its latency includes all attempts. The benchmark stops if nothing succeeds in that time, or \
             at an error that will not pass, such as a full disk. Then, and after a signal, it reports its runs so \
-            far as not verified.
+            far as not verified. A first signal during a run ends its load, and the keys are still read back. Clients \
+            leave a node that has responded to none of them for 2.5 s.
 
             With --reads, each client reads keys that it has written, half the time the latest one, at the node that \
             takes the puts. Figures per commit then include the cost of the gets.
@@ -46,7 +48,8 @@ struct ClusterCommand: ParsableCommand {
               failed_attempts           by cause; first_failure has one in full
               abandoned                 due, but never started or never succeeded
               verified, verified_keys   the result of reading the keys back
-              wrong_gets                gets of --reads that returned a wrong value
+              unchecked_puts            overwritten before any get
+              wrong_gets                wrong values in and between the runs
               problem, interrupted      why the benchmark is not verified
 
             Leader figures are omitted if the leader changed, node figures if a node died, and node and disk figures \
@@ -61,8 +64,9 @@ struct ClusterCommand: ParsableCommand {
             --compare needs the same mode, load, value size, nodes and clients. It calls a difference clear if it \
             exceeds the range of the runs on both sides, which is not a significance test.
 
-            Finally, each key is read on each node. Every get is linearizable, and must return the last value that was \
-            acknowledged before it began, or that of an attempt with an unknown outcome, which may land late. \
+            Each run's keys are read before the next run, and finally each key on each node. Every get is \
+            linearizable, and must return the last value that was acknowledged before it began, or that of an attempt \
+            with an unknown outcome, which may land late. \
             The exit status is 0 if every node was checked and every get was correct, 64 for an invalid flag, 128 plus \
             the number of a signal, and 1 otherwise.
             """, version: Main.version)
@@ -126,6 +130,8 @@ struct ClusterCommand: ParsableCommand {
     var conditional = false
     @Option(help: ArgumentHelp("Number of keys that the puts cycle through.", valueName: "count"))
     var keys = 100_000
+    @Flag(help: "Read each key before overwriting it, so that every put is checked. These gets count as operations.")
+    var verifyAll: Bool = false
     @Option(help: ArgumentHelp("Seed for keys and values (default: random, printed).", valueName: "number"))
     var seed: UInt64?
     @Option(
@@ -170,8 +176,7 @@ struct ClusterCommand: ParsableCommand {
 
     mutating func run() throws {
         Interruption.watch()
-        let plan = try ClusterPlan(self)
-        let output = try ReportOutput(self, plan)
+        let (plan, output) = try prepare()
         for warning in plan.target?.warnings ?? [] { printNotice(warning) }
         let results = PartialReport(plan)
         Interruption.onSignal { Self.reportInterruption(results, to: output) }
@@ -181,16 +186,30 @@ struct ClusterCommand: ParsableCommand {
             results.update { $0.ending = .failed("\(error)") }
         }
         try Interruption.postponed {
+            if let signal = Interruption.interceptedSignal {
+                Self.reportInterruption(results, to: output)
+                Glibc.exit(SignalSet.exitStatus(for: signal))
+            }
             guard let report = results.take() else { return }
             try output.write(report)
             if let problem = report.problem { throw BenchmarkError(problem) }
         }
     }
 
+    private func prepare() throws -> (ClusterPlan, ReportOutput) {
+        do {
+            let plan = try ClusterPlan(self)
+            return (plan, try ReportOutput(self, plan))
+        } catch {
+            if !(error is ValidationError) { OutdatedReports(self).replace(with: "\(error)") }
+            throw error
+        }
+    }
+
     private static func reportInterruption(_ results: PartialReport, to output: ReportOutput) {
         guard var report = results.take() else { return }
         report.ending = .interrupted
-        if report.series.isEmpty { printNotice("interrupted before a run finished, so there is no report") }
+        if report.series.isEmpty { printNotice("interrupted before anything was measured, so there is no report") }
         do {
             try output.write(report)
         } catch {

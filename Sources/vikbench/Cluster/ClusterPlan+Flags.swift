@@ -37,7 +37,8 @@ extension ClusterPlan {
         self.init(
             subject: try Subject(flags), length: length,
             warmup: flags.warmup.map(RunLength.operations) ?? length.tenth, runs: flags.runs, clients: clients,
-            rate: flags.rate, readPercent: flags.reads, retries: RetryPolicy(timeout: TimeAmount(flags.timeout)),
+            rate: flags.rate, readPercent: flags.reads, checksEveryPut: flags.verifyAll,
+            retries: RetryPolicy(timeout: TimeAmount(flags.timeout)),
             keys: flags.keys, isConditional: flags.conditional, valueSize: flags.valueSize, seed: seed,
             leaderKills: flags.killLeader)
     }

@@ -22,6 +22,8 @@ struct ClusterPlan: Sendable {
     var rate: Int?
     /// The share of operations that are gets.
     var readPercent: Int
+    /// Whether a key is read before it is overwritten.
+    var checksEveryPut: Bool
     var retries: RetryPolicy
     var keys: Int
     /// Whether each put is conditional on the version from the previous put to its key.
@@ -35,13 +37,13 @@ struct ClusterPlan: Sendable {
     static let maximumRate = 1_000_000
     /// The gateway's default connection limit.
     static let maximumClients = 10_000
-    /// The expected value of each key is kept in memory, at 8 bytes per key.
+    /// The expected value of each key is kept in memory, at 9 bytes per key.
     static let maximumKeys = 50_000_000
     static let maximumRuns = 100
     static let maximumLeaderKills = 1_000
     /// With fewer nodes, the survivors would not form a majority.
     static let leastNodesForFailover = 3
-    /// A run also lasts for its final operation's latency, so it never quite reaches its rate.
+    /// A run also lasts for its final operation's latency, so it may not quite reach its rate.
     private static let leastShareOfRate: Double = 0.95
 
     var nodes: Int {
@@ -56,7 +58,7 @@ struct ClusterPlan: Sendable {
     var keyFolder: String? { target?.keyFolder }
     var keyBytes: Int { Workload.keyBytes(in: keyFolder) }
     /// What the report calls an operation.
-    var unit: String { readPercent == 0 ? "put" : "operation" }
+    var unit: String { readPercent == 0 && !checksEveryPut ? "put" : "operation" }
 
     var loopText: String { rate.map { "open loop of \(grouped($0)) \(unit)s/s" } ?? "closed loop" }
     var runText: String { "\(length.text(in: unit)) per run" + (readPercent == 0 ? "" : ", \(readPercent) % gets") }
@@ -75,7 +77,9 @@ struct ClusterPlan: Sendable {
     }
 
     /// Part of every report, because results of different modes must not be compared.
-    var mode: String {
+    var mode: String { route + (checksEveryPut ? ", every put checked" : "") }
+
+    private var route: String {
         switch subject {
         case .nodes(_, let security):
             "in process, no client hop" + (isConditional ? ", conditional puts" : "")

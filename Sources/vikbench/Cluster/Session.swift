@@ -10,6 +10,7 @@ final class Session {
     private var keys: [Int: KeyCycles] = [:]
     /// The load started by ``putUntilStopped(clients:rate:)``.
     private var endless: Load?
+    private weak var running: ClientLoop<Load>?
 
     init(_ plan: ClusterPlan, _ workload: Workload, system: any SystemUnderTest, eventLoop: any EventLoop) {
         self.plan = plan
@@ -19,6 +20,7 @@ final class Session {
     }
 
     var acknowledgedKeys: Int { ledger.acknowledgedKeys }
+    var uncheckedPuts: Int { ledger.uncheckedPuts }
 
     /// Runs the plan's operations at its rate. When its time is up, a run finishes the operations in progress.
     func run(_ length: RunLength, clients: Int, label: String) -> EventLoopFuture<RunFigures> {
@@ -28,6 +30,11 @@ final class Session {
             eventLoop.assumeIsolated().scheduleTask(in: deadline) { load.stop() }
         }
         return figures
+    }
+
+    /// Ends the current run once its attempts in progress are done.
+    func interrupt() {
+        running?.stop(because: "interrupted")
     }
 
     /// Has each client make one request. If that fails, so will the run, which reports it.
@@ -49,13 +56,13 @@ final class Session {
         endless = nil
     }
 
-    func readBack(node: Int, label: String) -> EventLoopFuture<ReadBackFigures> {
+    func readBack(node: Int?, label: String) -> EventLoopFuture<ReadBackFigures> {
         let loop = ClientLoop(
             ReadBack(node: node, ledger: ledger), clients: ReadBack.clients, plan.retries, system: system,
             eventLoop: eventLoop, progress: ProgressLine(label: label))
-        return loop.run().assumeIsolated().map { [keys = acknowledgedKeys] in
+        return loop.run().assumeIsolated().map {
             ReadBackFigures(
-                keys: keys, checked: loop.source.checked, wrongValues: loop.source.wrongValues,
+                keys: loop.source.keys, checked: loop.source.checked, wrongValues: loop.source.wrongValues,
                 obstacle: loop.stopReason ?? loop.record.firstFailure)
         }.nonisolated()
     }
@@ -63,7 +70,8 @@ final class Session {
     private func load(_ total: Int?, readPercent: Int, _ clients: Int) -> Load {
         let cycles = keys[clients] ?? KeyCycles(keys: plan.keys, clients: clients, seed: plan.seed)
         keys[clients] = cycles
-        return Load(total: total, readPercent: readPercent, ledger: ledger, keys: cycles)
+        return Load(
+            total: total, readPercent: readPercent, checksEveryPut: plan.checksEveryPut, ledger: ledger, keys: cycles)
     }
 
     private func run(
@@ -72,10 +80,16 @@ final class Session {
         let loop = ClientLoop(
             load, clients: clients, pace: rate.map { Pace(perSecond: $0) }, plan.retries, system: system,
             eventLoop: eventLoop, progress: progress)
+        running = loop
         system.findLeader()
         let start = ClockReading()
         return loop.run().assumeIsolated().map {
-            let elapsed = start.elapsed(until: ClockReading())
+            var elapsed = start.elapsed(until: ClockReading())
+            if let rate {
+                // The last operation has its whole interval too, or three in 2 s would exceed a rate of 1.
+                let planned = TimeAmount(seconds: Double(loop.record.successes) / Double(rate))
+                elapsed.wallTime = max(elapsed.wallTime, planned)
+            }
             var figures = RunFigures(loop.record, loop.timeline, elapsed: elapsed)
             figures.wrongValues = load.wrongValues
             figures.abandoned = loop.record.abandoned + load.dropped

@@ -18,8 +18,11 @@ package final class KeyCycles {
 
     func nextToWrite(client: Int) -> Int {
         defer { puts[client] += 1 }
-        return key(ofPut: puts[client], client: client)
+        return upcoming(client: client)
     }
+
+    /// What ``nextToWrite(client:)`` will return.
+    func upcoming(client: Int) -> Int { key(ofPut: puts[client], client: client) }
 
     /// Half the time the key of the client's latest put, where a stale read would show, and otherwise that of any of
     /// its puts. Nil before its first put.

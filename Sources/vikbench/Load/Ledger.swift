@@ -10,10 +10,16 @@ package final class Ledger {
     private var unknown: [Int: Set<UInt64>] = [:]
     private var lastNumber: UInt64 = 0
     private(set) var acknowledgedKeys: Int = 0
+    /// Whether no get has followed a key's last acknowledged write.
+    private var unread: [Bool]
+    private(set) var unreadKeys: Int = 0
+    /// Acknowledged puts that were overwritten before any get. Their loss would go unnoticed.
+    package private(set) var uncheckedPuts: Int = 0
 
     package init(keys: Int, _ workload: Workload) {
         self.workload = workload
         acknowledged = Array(repeating: 0, count: keys)
+        unread = Array(repeating: false, count: keys)
     }
 
     var keys: Range<Int> { acknowledged.indices }
@@ -30,6 +36,8 @@ package final class Ledger {
         case .acknowledged:
             if acknowledged[write.key] == 0 { acknowledgedKeys += 1 }
             acknowledged[write.key] = write.number
+            if unread[write.key] { uncheckedPuts += 1 } else { unreadKeys += 1 }
+            unread[write.key] = true
         case .failed(let failure):
             if failure.kind == .unknown { unknown[write.key, default: []].insert(write.number) }
         case .value: preconditionFailure("a put returned a value")
@@ -38,6 +46,15 @@ package final class Ledger {
 
     func isAcknowledged(_ key: Int) -> Bool {
         acknowledged[key] != 0
+    }
+
+    func isUnread(_ key: Int) -> Bool { unread[key] }
+
+    /// Records a get, and returns its ``fault(in:of:)``.
+    func check(_ value: [UInt8]?, of key: Int) -> String? {
+        if unread[key] { unreadKeys -= 1 }
+        unread[key] = false
+        return fault(in: value, of: key)
     }
 
     /// What is wrong with the value that a get of an acknowledged key returned; nil if it is valid.

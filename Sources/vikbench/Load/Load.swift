@@ -2,6 +2,7 @@
 package final class Load: OperationSource {
     let total: Int?
     private let readPercent: Int
+    private let checksEveryPut: Bool
     private let ledger: Ledger
     private let keys: KeyCycles
     private var remaining: Int
@@ -14,9 +15,11 @@ package final class Load: OperationSource {
     /// - Parameters:
     ///   - total: nil to continue until ``stop()``.
     ///   - readPercent: below 100, so that every run starts with a put.
-    package init(total: Int?, readPercent: Int, ledger: Ledger, keys: KeyCycles) {
+    ///   - checksEveryPut: whether a key is read before it is overwritten.
+    package init(total: Int?, readPercent: Int, checksEveryPut: Bool = false, ledger: Ledger, keys: KeyCycles) {
         self.total = total
         self.readPercent = readPercent
+        self.checksEveryPut = checksEveryPut
         self.ledger = ledger
         self.keys = keys
         remaining = total ?? .max
@@ -25,6 +28,9 @@ package final class Load: OperationSource {
     package func next(client: Int) -> Operation? {
         guard remaining > 0 else { return nil }
         remaining -= 1
+        if checksEveryPut, ledger.isUnread(keys.upcoming(client: client)) {
+            return .get(key: keys.upcoming(client: client), node: nil)
+        }
         owedGets += readPercent
         if owedGets >= 100, let key = keys.nextToRead(client: client), ledger.isAcknowledged(key) {
             owedGets -= 100
@@ -43,7 +49,7 @@ package final class Load: OperationSource {
         switch operation {
         case .put(let write): ledger.record(outcome, of: write)
         case .get(let key, _):
-            guard case .value(let value) = outcome, let fault = ledger.fault(in: value, of: key) else { return }
+            guard case .value(let value) = outcome, let fault = ledger.check(value, of: key) else { return }
             wrongValues.add(fault)
         }
     }

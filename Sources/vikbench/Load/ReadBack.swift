@@ -1,25 +1,29 @@
-/// Reads every acknowledged key from one node and checks its value. Confined to the clients' event loop.
+/// Reads acknowledged keys from one node and checks their values. Confined to the clients' event loop.
 final class ReadBack: OperationSource {
     /// The number of concurrent reads, regardless of the runs' client counts.
     static let clients: Int = 64
 
-    private let node: Int
+    let keys: Int
+    private let node: Int?
     private let ledger: Ledger
     private var remaining: Range<Int>
     private(set) var checked: Int = 0
     private(set) var wrongValues = WrongValues()
 
-    init(node: Int, ledger: Ledger) {
+    /// - Parameter node: where to read all keys; nil to read only the unread ones, at the node that takes the puts.
+    init(node: Int?, ledger: Ledger) {
+        keys = node == nil ? ledger.unreadKeys : ledger.acknowledgedKeys
         self.node = node
         self.ledger = ledger
         remaining = ledger.keys
     }
 
-    var total: Int? { ledger.acknowledgedKeys }
+    var total: Int? { keys }
 
     func next(client: Int) -> Operation? {
         while let key = remaining.popFirst() {
-            if ledger.isAcknowledged(key) { return .get(key: key, node: node) }
+            let isWanted = node == nil ? ledger.isUnread(key) : ledger.isAcknowledged(key)
+            if isWanted { return .get(key: key, node: node) }
         }
         return nil
     }
@@ -27,7 +31,7 @@ final class ReadBack: OperationSource {
     func completed(_ operation: Operation, _ outcome: Outcome) {
         guard case .get(let key, _) = operation, case .value(let value) = outcome else { return }
         checked += 1
-        if let fault = ledger.fault(in: value, of: key) { wrongValues.add(fault) }
+        if let fault = ledger.check(value, of: key) { wrongValues.add(fault) }
     }
 }
 

@@ -55,6 +55,8 @@ package struct RunRecord {
 
     package init() {}
 
+    var successes: Int { Int(puts.totalCount + gets.totalCount) }
+
     package var seconds: [SecondFigures] { pastSeconds + [currentFigures] }
 
     package mutating func addSuccess(of operation: Operation, latency: TimeAmount, at time: TimeAmount) {

@@ -11,12 +11,17 @@ extension ClusterBenchmark {
         let clients = try httpClients(cluster.targets, nil, token: nil)
         defer { clients.stop() }
         try measure(clients) { cluster.counters }
-        if let times = plan.leaderKills {
-            let failovers = try FailoverTrial(
+        if let times = plan.leaderKills, Interruption.interceptedSignal == nil {
+            try checkLatestPuts(clients)
+            let (failovers, wrongValues) = try FailoverTrial(
                 cluster: cluster, clients: clients, clientCount: min(FailoverTrial.maximumClients, plan.keys),
                 rate: plan.rate ?? FailoverTrial.defaultRate, seed: plan.seed
             ).run(times: times)
-            results.update { $0.failovers = failovers }
+            results.update { report in
+                report.failovers = failovers
+                report.wrongValues.add(wrongValues)
+            }
+            try countUncheckedPuts(clients)
         }
         try readBack(clients, obstacle: cluster.exitNotice)
     }

@@ -18,7 +18,7 @@ struct FailoverTrial {
     /// Longer than the heartbeat interval, so that kills fall anywhere within it.
     private static let maximumPause: UInt32 = 100_000
 
-    func run(times: Int) throws -> Failovers {
+    func run(times: Int) throws -> (Failovers, WrongValues) {
         let load = clients.eventLoop.flatSubmit { [session = clients.session, clientCount, rate] in
             session.value.putUntilStopped(clients: clientCount, rate: rate)
         }
@@ -33,7 +33,7 @@ struct FailoverTrial {
         try clients.eventLoop.submit { [session = clients.session] in session.value.stopPutting() }.wait()
         let puts = try load.wait()
         if let reason = puts.stopReason { throw BenchmarkError(reason) }
-        return Failovers(try result.get(), rate: rate, puts)
+        return (Failovers(try result.get(), rate: rate, puts), puts.wrongValues)
     }
 
     /// The time from the leader's death to the next acknowledgement, in milliseconds.

@@ -16,7 +16,8 @@ extension Report {
         let warnings = [diskWarning, rateWarning, failedPuts, abandonedOperations, wrongGets] + readBackWarnings
         let causes = failures.total == 0 ? "" : "; \(failures.text)"
         let last = ReportNote(text: verdict + causes, isWarning: !isVerified || failures.total > 0)
-        return warnings.compactMap { $0.map { ReportNote(text: $0) } } + [last]
+        let remarks = [uncheckedRemark].compactMap { $0.map { ReportNote(text: $0, isWarning: false) } }
+        return remarks + warnings.compactMap { $0.map { ReportNote(text: $0) } } + [last]
     }
 
     /// Why the benchmark is not verified; nil if it is.
@@ -35,13 +36,23 @@ extension Report {
     }
 
     private var verdict: String {
-        if let problem { return "NOT VERIFIED: \(problem)" }
+        guard let problem else { return "verified: \(evidence)" }
+        let isRightSoFar = readBacks.count(where: \.isRight) == plan.nodes && wrongValues.count == 0
+        return "NOT VERIFIED: \(problem)" + (isRightSoFar ? "; \(evidence)" : "")
+    }
+
+    private var evidence: String {
         // Several addresses may lead to one node, as aliases or through a proxy.
         let sources = plan.target == nil ? "nodes" : "addresses"
         let nodes = plan.nodes == 1 ? "the node" : "each of \(plan.nodes) \(sources)"
         let gets = runs.reduce(0) { $0 + ($1.gets?.served ?? 0) }
-        return "verified: all \(grouped(verifiedKeys)) acknowledged keys read back correctly from \(nodes)"
+        return "all \(grouped(verifiedKeys)) acknowledged keys read back correctly from \(nodes)"
             + (gets == 0 ? "" : ", and all \(grouped(gets)) gets were correct")
+    }
+
+    private var uncheckedRemark: String? {
+        guard uncheckedPuts > 0 else { return nil }
+        return "overwritten unchecked: \(counted(uncheckedPuts, "put")); --verify-all checks every one"
     }
 
     private var diskWarning: String? {

@@ -19,6 +19,8 @@ struct Report: Sendable {
     private(set) var series: [Series] = []
     /// Of all runs and warm-ups.
     var wrongValues = WrongValues()
+    /// Acknowledged puts that were overwritten before any get.
+    var uncheckedPuts: Int = 0
     var readBacks: [ReadBackFigures] = []
     var ending: Ending = .completed
     /// The latency of one fdatasync on this machine's disk; nil for external nodes.

@@ -8,6 +8,7 @@ struct ReportDocument: Encodable {
 
     enum CodingKeys: String, CodingKey {
         case verified, interrupted, problem, runs, series, settings, machine, version, date
+        case uncheckedPuts = "unchecked_puts"
         case wrongGets = "wrong_gets"
         case failovers = "failover"
         case fdatasync = "fdatasync_us_p50"
@@ -34,6 +35,7 @@ struct ReportDocument: Encodable {
         try container.encodeIfPresent(report.problem, forKey: .problem)
         try container.encode(report.ending == .interrupted, forKey: .interrupted)
         try container.encode(report.wrongValues.count, forKey: .wrongGets)
+        try container.encode(report.uncheckedPuts, forKey: .uncheckedPuts)
         try container.encode(report.date, forKey: .date)
         try container.encode(SettingsDocument(report.plan), forKey: .settings)
         try container.encode(report.machine, forKey: .machine)

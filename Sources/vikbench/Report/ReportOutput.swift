@@ -7,6 +7,7 @@ struct ReportOutput: Sendable {
     private let earlier: EarlierReport?
     private let json: OutputFile?
     private let page: OutputFile?
+    private let outdated: OutdatedReports
 
     /// Throws if a file cannot be used.
     init(_ flags: ClusterCommand, _ plan: ClusterPlan) throws {
@@ -16,12 +17,14 @@ struct ReportOutput: Sendable {
         earlier = try flags.compare.map { path in try EarlierReport(path: path, for: plan) }
         json = try flags.json.map { path in try OutputFile("--json", path: path) }
         page = try flags.report.map { path in try OutputFile("--report", path: path) }
+        outdated = OutdatedReports(flags)
+        outdated.replace(with: "the benchmark has not finished")
     }
 
-    /// Writes nothing if no run has finished. If one form cannot be written, the others still are.
+    /// Creates no file if no run has figures. If one form cannot be written, the others still are.
     func write(_ report: Report) throws {
         ProgressLine.clear()
-        guard !report.series.isEmpty else { return }
+        guard !report.series.isEmpty else { return outdated.replace(with: report.problem ?? "no run") }
         let comparison = earlier.map { Comparison($0, with: report) }
         let command = (["vikbench"] + CommandLine.arguments.dropFirst()).map(\.shellQuoted).joined(separator: " ")
         let writes: [Result<Void?, any Error>] = [

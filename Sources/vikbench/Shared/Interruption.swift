@@ -8,12 +8,24 @@ enum Interruption {
     private static let actions = Mutex<[@Sendable () -> Void]>([])
     /// Locked for good by a signal, so that the main thread cannot report the killed nodes as an error.
     private static let gate = Mutex(())
+    private static let interception = Mutex(Interception())
+    /// `timeout` signals both a process and its group, which is not a second request.
+    private static let echoTime: Duration = .milliseconds(200)
+
+    private struct Interception {
+        var handler: (@Sendable () -> Void)?
+        var signal: Int32?
+    }
 
     private static let watcher: Void = {
         let signals = SignalSet([SIGINT, SIGTERM] + (isHangUpIgnored() ? [] : [SIGHUP]))
         signals.block()
         DispatchQueue(label: "signals").async {
-            let number = signals.wait()
+            var number = signals.wait()
+            if intercept(number) {
+                let end = ContinuousClock.now + echoTime
+                repeat { number = signals.wait() } while .now < end
+            }
             gate.withLock { _ in
                 for action in actions.withLock({ $0 }).reversed() { action() }
                 _exit(SignalSet.exitStatus(for: number))
@@ -34,6 +46,26 @@ enum Interruption {
     /// A signal waits until `body` is done. After a signal, this never returns. Calls must not be nested.
     static func postponed<Value: Sendable>(during body: () throws -> Value) rethrows -> Value {
         try gate.withLock { _ in try body() }
+    }
+
+    /// During `body`, the first signal calls `handler` on another thread instead of ending the process.
+    static func intercepting<Value>(_ body: () throws -> Value, onSignal handler: @escaping @Sendable () -> Void)
+        rethrows -> Value
+    {
+        interception.withLock { $0.handler = handler }
+        defer { interception.withLock { $0.handler = nil } }
+        return try body()
+    }
+
+    static var interceptedSignal: Int32? { interception.withLock { $0.signal } }
+
+    private static func intercept(_ signal: Int32) -> Bool {
+        interception.withLock { interception in
+            guard let handler = interception.handler else { return false }
+            interception.signal = signal
+            handler()
+            return true
+        }
     }
 
     /// As under nohup.

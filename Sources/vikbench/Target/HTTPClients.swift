@@ -34,11 +34,15 @@ final class HTTPClients: SystemUnderTest {
         var wasRerouted: Bool = false
         var started = NIODeadline.now()
         var connection: TargetConnection?
+        /// How long its node may respond to nobody. It doubles after each timeout, in case all nodes are that slow.
+        var maxSilence: TimeAmount = HTTPClients.firstSilence
     }
 
     /// Well above the 5 seconds within which a node responds to any request.
     private static let answerTimeout = TimeAmount.seconds(15)
-    private static let connectTimeout = TimeAmount.seconds(5)
+    /// As long as the first attempt of a `VikClient`.
+    private static let firstSilence: TimeAmount = .milliseconds(2_500)
+    private static let sweepInterval: TimeAmount = .milliseconds(100)
     private static let takeoverTimeout = TimeAmount.seconds(60)
 
     init(
@@ -123,7 +127,7 @@ final class HTTPClients: SystemUnderTest {
     private func connect(_ client: Int, to target: APITarget) {
         let trust = target.isSecure ? trust : nil
         ClientBootstrap(group: eventLoop)
-            .connectTimeout(Self.connectTimeout)
+            .connectTimeout(clients[client].maxSilence)
             .channelOption(.tcpOption(.tcp_nodelay), value: 1)
             .channelOption(KernelTimeout.option, value: KernelTimeout.postponed)
             .channelInitializer { channel in
@@ -158,6 +162,7 @@ final class HTTPClients: SystemUnderTest {
             clients[client].connection = nil
             fail(client, .unknown, cause: cause, at: connection.target)
         case .response(let response):
+            clients[client].maxSilence = Self.firstSilence
             guard let operation = clients[client].operation else { return }
             if case .put = operation, response.status != .ok, !clients[client].wasRerouted, reroute(after: response) {
                 clients[client].wasRerouted = true
@@ -202,6 +207,10 @@ final class HTTPClients: SystemUnderTest {
     private func fail(_ client: Int, _ kind: AttemptFailure.Kind, cause: String, at target: APITarget) {
         guard clients[client].operation != nil else { return }
         noteFailure(at: target)
+        let silence = clients[client].maxSilence
+        if .now() >= clients[client].started + silence {
+            clients[client].maxSilence = min(silence * 2, Self.answerTimeout)
+        }
         let reason = "\(target): \(cause)"
         if clients[client].wasRerouted, !hasAcknowledgement {
             forwardPuts(because: "the leader cannot be reached at \(reason)")
@@ -215,15 +224,24 @@ final class HTTPClients: SystemUnderTest {
         completion(client, outcome)
     }
 
-    /// Closes connections whose response is overdue, which gives their operations an unknown outcome.
     private func scheduleSweep() {
-        eventLoop.assumeIsolated().scheduleTask(in: .seconds(1)) { [weak self] in
-            guard let self else { return }
-            let oldest = NIODeadline.now() - Self.answerTimeout
-            for client in clients where client.operation != nil && client.started < oldest {
-                client.connection?.timeOut(after: Self.answerTimeout)
-            }
-            scheduleSweep()
+        eventLoop.assumeIsolated().scheduleTask(in: Self.sweepInterval) { [weak self] in
+            self?.closeOverdueConnections()
+            self?.scheduleSweep()
+        }
+    }
+
+    /// Gives their operations an unknown outcome. A node that responds to others is only busy, and gets more time.
+    private func closeOverdueConnections() {
+        let now = NIODeadline.now()
+        let late = clients.filter { $0.operation != nil && $0.started + $0.maxSilence < now }
+        guard !late.isEmpty else { return }
+        let recent = clients.compactMap(\.connection).filter { $0.lastResponse + Self.firstSilence > now }
+        let busy = targets.filter { target in recent.contains { $0.target == target } }
+        for client in late {
+            guard let connection = client.connection else { continue }
+            let limit = busy.contains(connection.target) ? Self.answerTimeout : client.maxSilence
+            if client.started + limit < now { connection.timeOut(after: limit) }
         }
     }
 

@@ -47,17 +47,33 @@ struct TargetCluster: Sendable {
 
     /// The keys would be missing at a node of another cluster, which would look like lost writes.
     private func requireOneCluster() throws {
-        let db = VikClient(targets: targets, timeout: Self.probeTimeout, configuration: configuration)
-        let survey = ConnectionSettings.eventLoops.next().makeFutureWithTask { await ClusterSurvey.take(db) }
-        guard let mismatch = try survey.wait().mismatch else { return }
+        guard let mismatch = try survey().mismatch else { return }
         throw BenchmarkError("cannot use --target: \(mismatch)")
+    }
+
+    /// Without a majority, errors come from the nodes that work, so this names the others.
+    func explained(_ failure: String) -> String {
+        guard let survey = try? survey(), survey.leader == nil, let view = survey.view, view.replication,
+            view.leaderId == nil
+        else {
+            return failure
+        }
+        let silent = survey.responses.filter { (try? $0.result.get()) == nil }.map(\.endpoint.address)
+        let cause = silent.isEmpty ? "see vikdb status" : "no response from \(silent.joined(separator: ", "))"
+        return "the cluster has no leader, which needs a majority of its nodes: \(cause) (\(failure))"
+    }
+
+    private func survey() throws -> ClusterSurvey {
+        let db = VikClient(targets: targets, timeout: Self.probeTimeout, configuration: configuration)
+        return try ConnectionSettings.eventLoops.next().makeFutureWithTask { await ClusterSurvey.take(db) }.wait()
     }
 
     private func requireAccess() throws {
         guard let error = probe(targets) else { return }
         let hint = error.code == .unauthorized && token == nil ? "; set --token-file or VIKDB_TOKEN_FILE" : ""
         let rights = error.code == .forbidden ? "; the token needs read and write on --prefix" : ""
-        throw BenchmarkError("cannot use --target: \(error.message)\(hint)\(rights)")
+        let message = error.code == .unavailable ? explained(error.message) : error.message
+        throw BenchmarkError("cannot use --target: \(message)\(hint)\(rights)")
     }
 
     /// Why a node cannot be reached; nil if it responds, even with an error that may pass.

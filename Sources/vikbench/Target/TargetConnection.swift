@@ -29,6 +29,7 @@ final class TargetConnection: ChannelInboundHandler {
     private var response: Response?
     private var willClose = false
     private var failure: String?
+    private(set) var lastResponse: NIODeadline = .distantPast
 
     /// Room for the largest value in Base64.
     private static let maximumBodyBytes = 2 << 20
@@ -89,6 +90,7 @@ final class TargetConnection: ChannelInboundHandler {
         case .end:
             guard let response else { return }
             self.response = nil
+            lastResponse = .now()
             onEvent(self, .response(response))
         }
     }

@@ -1,11 +1,8 @@
-import NIOCore
 import NIOSSL
 
 /// Explains the errors of swift-nio-ssl in terms of the parameters of ``VikClient/TLS``.
 enum HandshakeFailure {
     private static let maxListedHosts: Int = 8
-    /// The longest name in DNS (RFC 1035).
-    private static let maxHostBytes: Int = 253
     private static let explanations: [(code: String, sentence: String)] = [
         ("CERTIFICATE_VERIFY_FAILED", "the node's certificate is expired or not from a trusted CA: see caFile"),
         ("CERTIFICATE_REQUIRED", "the node requires a client certificate: set certificateFile and keyFile"),
@@ -28,15 +25,7 @@ enum HandshakeFailure {
 
     /// The first host names and addresses of a certificate, safe to print.
     private static func hostList(of certificate: NIOSSLCertificate) -> String {
-        let hosts: [String] = certificate._subjectAlternativeNames().compactMap { name in
-            let bytes = name.contents.prefix(maxHostBytes)
-            switch name.nameType {
-            case .dnsName:
-                return String(decoding: bytes.map { 0x21...0x7E ~= $0 ? $0 : UInt8(ascii: "?") }, as: UTF8.self)
-            case .ipAddress: return try? SocketAddress(packedIPAddress: ByteBuffer(bytes: bytes), port: 0).ipAddress
-            default: return nil
-            }
-        }
+        let hosts = CertificateHosts.list(in: (try? certificate.toDERBytes()) ?? [])
         guard !hosts.isEmpty else { return "no host" }
         let rest = hosts.count - maxListedHosts
         return hosts.prefix(maxListedHosts).joined(separator: ", ") + (rest > 0 ? " and \(rest) more" : "")

@@ -41,6 +41,10 @@ let heap: Target.Dependency = .product(name: "HeapModule", package: "swift-colle
 let atomics: Target.Dependency = .product(name: "Atomics", package: "swift-atomics")
 let arguments: Target.Dependency = .product(name: "ArgumentParser", package: "swift-argument-parser")
 let histogram: Target.Dependency = .product(name: "Histogram", package: "hdrhistogram-swift")
+let services: [Target.Dependency] = [
+    .product(name: "Configuration", package: "swift-configuration", condition: .when(traits: ["Services"])),
+    .product(name: "ServiceLifecycle", package: "swift-service-lifecycle", condition: .when(traits: ["Services"])),
+]
 
 /// A folder of `Sources` as this checkout spells it. A case-insensitive disk, as on a Mac, merges `VikDB` and `vikdb`
 /// under one of their names, so the folders inside those two must have different names.
@@ -82,6 +86,7 @@ let package = Package(
         .executable(name: "vikbench", targets: ["VikBench"]),
         .library(name: "VikClient", targets: ["VikClient"]),
     ],
+    traits: [.trait(name: "Services", description: "VikClient for swift-configuration and swift-service-lifecycle.")],
     dependencies: [
         github("apple/swift-nio", tested: "2.101.2"),
         github("apple/swift-nio-ssl", tested: "2.37.6"),
@@ -90,6 +95,8 @@ let package = Package(
         github("apple/swift-atomics", tested: "1.3.0"),
         github("apple/swift-argument-parser", tested: "1.8.2"),
         github("HdrHistogram/hdrhistogram-swift", tested: "0.2.0"),
+        github("apple/swift-configuration", tested: "1.4.0"),
+        github("swift-server/swift-service-lifecycle", tested: "2.13.0"),
     ],
     targets: [
         .systemLibrary(name: "CVikZlib", pkgConfig: "zlib", providers: [.apt(["zlib1g-dev"])]),
@@ -114,7 +121,7 @@ let package = Package(
             path: sources("VikDB") + "/Server", swiftSettings: strict),
 
         .target(
-            name: "VikClient", dependencies: [nioCore, nioPosix, nioSSL, nioHTTP1, logging],
+            name: "VikClient", dependencies: [nioCore, nioPosix, nioSSL, nioHTTP1, logging] + services,
             // In other packages it meets newer dependencies, which may deprecate or move what it uses.
             swiftSettings: language + (isPinned ? warnings : [])),
         .target(

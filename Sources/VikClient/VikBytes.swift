@@ -21,6 +21,21 @@ public struct VikBytes: Hashable, Sendable, ExpressibleByStringInterpolation, Cu
 
     /// The bytes as text, with invalid UTF-8 replaced by `�`.
     public var description: String { String(decoding: data, as: UTF8.self) }
+
+    /// Safe for a line of a log.
+    var quoted: String { description.debugDescription }
+
+    /// Encodes a value as JSON. Keys are sorted, so that equal values have equal bytes.
+    public init(json value: some Encodable) throws {
+        let encoder = JSONEncoder()
+        encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
+        data = try encoder.encode(value)
+    }
+
+    /// Decodes the bytes as JSON.
+    public func json<Value: Decodable>(as type: Value.Type = Value.self) throws -> Value {
+        try JSONDecoder().decode(type, from: data)
+    }
 }
 
 extension VikBytes: VikBytesConvertible {

@@ -174,6 +174,36 @@ extension VikClient {
         return try await write(APIRequest(.put, Self.path(of: key), json: body), if: precondition)
     }
 
+    /// Replaces a key's value without overwriting anyone else's write. The key keeps its expiry.
+    ///
+    /// `transform` gets nil for a missing key. It is called again if someone else writes first, so it must have no side
+    /// effects. After ``timeout`` of such conflicts, this throws ``VikError/Code/preconditionFailed``.
+    @discardableResult
+    public nonisolated(nonsending) func update(
+        _ key: some VikBytesConvertible, _ transform: (Entry?) throws -> VikBytes
+    ) async throws -> Entry {
+        guard idempotencyKey == nil else {
+            throw VikError(.badRequest, "an update may take several writes, so it cannot have an idempotency key")
+        }
+        let deadline = Instant.now + timeout
+        var conflicts = 0
+        while true {
+            let old = try await get(key)
+            let value = try transform(old)
+            do {
+                let version = try await put(
+                    key, value, expires: old == nil ? .never : .unchanged, if: .version(old?.version ?? 0))
+                return Entry(
+                    key: key.vikBytes, value: value, version: version, expiresIn: old?.expiresIn, lease: old?.lease)
+            } catch let error as VikError where error.code == .preconditionFailed {
+                guard error.outcome == .notApplied, .now < deadline else { throw error }
+                conflicts += 1
+                // Writers that collided must not all return together.
+                try await Task.sleep(for: Backoff.pause(number: conflicts) * Double.random(in: 0...0.25))
+            }
+        }
+    }
+
     /// Deletes a key, and returns the version of the deletion. Deleting a missing key succeeds.
     @discardableResult
     public func delete(_ key: some VikBytesConvertible, if precondition: Precondition? = nil) async throws -> UInt64 {

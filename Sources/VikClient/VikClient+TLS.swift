@@ -32,7 +32,7 @@ extension VikClient {
             }
         }
 
-        private static func absolutePath(_ path: String) -> String {
+        static func absolutePath(_ path: String) -> String {
             path.hasPrefix("/") ? path : FileManager.default.currentDirectoryPath + "/" + path
         }
 

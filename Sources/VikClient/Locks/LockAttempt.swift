@@ -43,7 +43,7 @@ final class LockAttempt: Sendable {
 
     var endOfWait: any Error {
         if Task.isCancelled { return CancellationError() }
-        return VikError(.lockHeld, "someone else holds or is taking the lock \(key.description.debugDescription)")
+        return VikError(.lockHeld, "someone else holds or is taking the lock \(key.quoted)")
     }
 
     func start() { isStarted.store(true, ordering: .releasing) }

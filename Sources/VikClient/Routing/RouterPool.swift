@@ -20,6 +20,8 @@ enum RequestLane {
     case steps
     /// The caller has a place in ``RouterPool/releases``.
     case releases
+    /// The caller has a place in ``RouterPool/registrations``.
+    case registrations
     /// Renewals and reads of held keys, which their ``ClaimSchedule`` limits.
     case confirmations
 
@@ -61,6 +63,7 @@ final class RouterPool: Sendable {
     let waiterPolls: Turnstile
     let missingKeyPolls: Turnstile
     let releases: Turnstile
+    let registrations: Turnstile
     private let turnstiles: [RequestLane: Turnstile]
     private let usesIdempotencyKeys: Bool
     private let state: Mutex<State>
@@ -85,6 +88,7 @@ final class RouterPool: Sendable {
         waiterPolls = turnstile(atMost: Self.maxPolledKeys, descriptorsPerPlace: 8)
         missingKeyPolls = Turnstile(places: configuration.maxConnections, dialer)
         releases = turnstile(atMost: Self.maxBackgroundRequests, descriptorsPerPlace: 16)
+        registrations = turnstile(atMost: Self.maxPolledKeys, descriptorsPerPlace: 16)
         turnstiles = [
             .calls: Turnstile(places: configuration.maxConnections, dialer),
             .steps: turnstile(atMost: Self.maxBackgroundRequests, descriptorsPerPlace: 16),

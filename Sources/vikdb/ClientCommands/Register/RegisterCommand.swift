@@ -62,7 +62,9 @@ struct RegisterCommand: RemoteCommand {
 
     func run(_ db: VikClient) async throws {
         let key = try keys.key(key)
-        let registration = Registration(key: key, value: Data(value.utf8), ttl: ttl, db: db)
+        let registration = try Registration(key: key.vikBytes, value: value.vikBytes, ttl: ttl, db: db) {
+            Self.report($0, of: key)
+        }
         let check = try check.map { try ServiceCheck($0, interval: interval ?? .seconds(5)) }
         let (signals, stop) = AsyncStream<Never>.makeStream()
         try Signals.handle([SIGTERM, SIGINT, SIGHUP]) { _ in stop.finish() }
@@ -71,8 +73,21 @@ struct RegisterCommand: RemoteCommand {
             try await Self.maintain(registration, of: key.vikBytes, while: check)
         }
         let result = await Task { try await Race.run(work) { for await _ in signals {} } }.result
-        await registration.stop()
+        if let cause = await registration.stop()?.messageWithFlags {
+            let time = FlagValues.text(ofTime: ttl)
+            StandardError.warn(
+                "register", "the lease could not be revoked, and is left to expire after \(time): \(cause)")
+        }
         try result.get()
+    }
+
+    private static func report(_ event: Registration.Event, of key: Data) {
+        switch event {
+        case .registered: StandardError.write(line: "vikdb register: registered \(KeyEncoding.text.text(of: key))")
+        case .failed(let error): StandardError.warn("register", "\(error.messageWithFlags); retrying")
+        case .recovered: StandardError.write(line: "vikdb register: requests succeed again")
+        case .warning(let sentence): StandardError.warn("register", sentence)
+        }
     }
 
     /// Alternates between keeping and withdrawing the key. The checks run in a task of their own throughout, so they

@@ -1,4 +1,5 @@
 import FoundationEssentials
+import VikClient
 
 /// Writes a state as one line: a JSON object from keys to values, in the order of the keys' bytes.
 struct StateFormat: Sendable {
@@ -7,12 +8,13 @@ struct StateFormat: Sendable {
     let valueEncoding: KeyEncoding?
 
     /// - Throws: ``CommandFailure`` if a key or value should be text, but is not UTF-8.
-    func line(of state: [Data: Data]) throws -> Data {
+    func line(of entries: some Sequence<VikClient.Entry>) throws -> Data {
         // Strings are encoded one by one, because a Swift dictionary would merge keys that differ only in their Unicode
         // normalization.
         let encoder = JSONEncoder()
         encoder.outputFormatting = .withoutEscapingSlashes
         var line = Data("{".utf8)
+        let state = entries.map { (key: $0.key.data, value: $0.value.data) }
         let pairs = state.sorted { $0.key.lexicographicallyPrecedes($1.key) }
         for (position, (key, value)) in pairs.enumerated() {
             if position > 0 { line += ",".utf8 }

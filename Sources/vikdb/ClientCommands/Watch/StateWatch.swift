@@ -52,13 +52,13 @@ final class StateWatch: Sendable {
             let isFirstState = lastLine == nil
             if !isFirstState { try await waitForEndOfBurst() }
             let current = state.withLock { $0 }
-            let line = try format.line(of: current.values)
+            let line = try format.line(of: current.entries.values)
             let isRetryDue = retry?.isDue == true
             guard line != lastLine || isRetryDue else { continue }
             lastLine = line
             retry?.cancel()
             if hook == nil { try StandardOutput.write(line) }
-            let outcome = try await hook?.run(event: "state", id: current.version, input: line)
+            let outcome = try await hook?.run(event: "state", id: current.position.version, input: line)
             switch outcome ?? .succeeded {
             case .succeeded:
                 retry = nil
@@ -77,7 +77,7 @@ final class StateWatch: Sendable {
         let end = ContinuousClock.now + Self.maxBurst
         var seen: UInt64?
         while .now < end {
-            let version = state.withLock { $0.version }
+            let version = state.withLock { $0.position.version }
             if version == seen { return }
             seen = version
             try await Task.sleep(for: Self.quietTime)

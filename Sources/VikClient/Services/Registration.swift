@@ -1,35 +1,46 @@
-import FoundationEssentials
-import VikClient
-import VikCommandLine
-
 /// A key on a lease of its own. Call one method at a time.
 ///
 /// A lock must be given up when in doubt. A registration does the opposite, or an outage of the cluster would remove
 /// every service: it keeps its lease until the cluster reports that it is gone.
-actor Registration {
+package actor Registration {
+    package enum Event: Sendable {
+        case registered
+        /// It will be retried.
+        case failed(VikError)
+        case recovered
+        case warning(String)
+    }
+
     /// Of the five seconds that a stop may take, this leaves one for printing the last message.
     private static let stopTime: Duration = .seconds(3)
 
-    private let key: Data
-    private let value: Data
+    private let key: VikBytes
+    private let value: VikBytes
     private let ttl: Duration
     /// How long an outage must last to be reported.
     private let outageDelay: Duration
     /// Gives each endpoint one attempt per request.
     private let db: VikClient
+    private let pool: RouterPool
+    private let report: @Sendable (Event) -> Void
     private var lease: VikClient.Lease?
     /// Whether the key has ever been stored.
     private var hasRegistered: Bool = false
     /// Whether the last read found the key on another lease, or on none.
     private var isReplaced: Bool = false
-    private var log = RegistrationLog()
+    private var log = FailureLog()
 
-    init(key: Data, value: Data, ttl: Duration, db: VikClient) {
+    package init(
+        key: VikBytes, value: VikBytes, ttl: Duration, db: VikClient, report: @escaping @Sendable (Event) -> Void
+    ) throws(VikError) {
+        pool = try db.pool.get()
+        self.report = report
         self.key = key
         self.value = value
         self.ttl = ttl
         outageDelay = db.timeout
-        var impatient = db.withTimeout(.zero)
+        var impatient = db.withTimeout(.zero).withoutIdempotencyKey().using(.registrations)
+        impatient.attemptTimeouts.isStrict = false
         // A renewal has two thirds of the time to live, which is then enough to get past three hung nodes.
         impatient.attemptTimeouts.maxAttempt = min(db.attemptTimeouts.maxAttempt, ttl / 5)
         self.db = impatient
@@ -38,32 +49,36 @@ actor Registration {
     /// Keeps the key stored until the task is cancelled.
     ///
     /// - Throws: a permanent rejection, if the key has never been stored.
-    func maintain() async throws {
+    package func maintain() async throws {
         while true {
             let start = ContinuousClock.now
             let hasSucceeded = try await attempt { try await self.refresh() }
-            try await Task.sleep(until: start + (hasSucceeded ? ttl / 3 : Self.retryInterval()))
+            try await sleep(until: start + (hasSucceeded ? ttl / 3 : Self.retryInterval()))
         }
     }
 
     /// Revokes the lease, and retries that until the task is cancelled.
-    func withdraw() async throws {
+    package func withdraw() async throws {
         while lease != nil {
             let start = ContinuousClock.now
             let hasSucceeded = try await attempt { try await self.revoke(using: self.db) }
-            if !hasSucceeded { try await Task.sleep(until: start + Self.retryInterval()) }
+            if !hasSucceeded { try await sleep(until: start + Self.retryInterval()) }
         }
     }
 
     /// Revokes the lease if that is possible within ``stopTime``.
-    func stop() async {
+    ///
+    /// - Returns: why it is left to expire; nil if it is gone.
+    package func stop() async -> VikError? {
         var client = db.withTimeout(Self.stopTime)
         client.attemptTimeouts.maxAttempt = Self.stopTime / 4
         do {
-            try await Self.limit(to: Self.stopTime) { [client] in try await self.revoke(using: client) }
+            try await limit(to: Self.stopTime) { [client] in
+                try await self.inTurn { try await self.revoke(using: client) }
+            }
+            return nil
         } catch {
-            let time = FlagValues.text(ofTime: ttl)
-            warn("the lease could not be revoked, and is left to expire after \(time): \(Self.cause(of: error))")
+            return error as? VikError ?? VikError(.unavailable, "\(error)")
         }
     }
 
@@ -76,7 +91,7 @@ actor Registration {
         let current = if let lease { lease } else { try await db.grantLease(ttl: ttl) }
         lease = current
         // Reads wait for a busy engine and renewals do not, so the read must not hold up the next renewal.
-        try await Self.limit(to: ttl / 3) { try await self.store(on: current) }
+        try await limit(to: ttl / 3) { try await self.store(on: current) }
     }
 
     private func store(on lease: VikClient.Lease) async throws {
@@ -85,7 +100,7 @@ actor Registration {
         // Only the first write replaces a value, or two processes would overwrite each other for ever.
         if hasRegistered, let entry {
             let wasReplaced = exchange(&isReplaced, with: entry.lease != lease)
-            if isReplaced, !wasReplaced { warn("another client has replaced \(key.vikBytes), so it is left alone") }
+            if isReplaced, !wasReplaced { warn("another client has replaced \(key), so it is left alone") }
             return
         }
         do {
@@ -95,7 +110,7 @@ actor Registration {
         }
         hasRegistered = true
         isReplaced = false
-        StandardError.write(line: "vikdb register: registered \(KeyEncoding.text.text(of: key))")
+        report(.registered)
     }
 
     /// The key is never deleted by name, since it may be a successor's by now.
@@ -109,37 +124,48 @@ actor Registration {
     /// - Returns: whether they succeeded.
     private func attempt(_ requests: Race.Work) async throws -> Bool {
         do {
-            try await requests()
+            try await inTurn(requests)
         } catch let error as VikError {
             try Task.checkCancellation()
             let isPermanent = Self.isPermanent(error)
             if isPermanent, !hasRegistered { throw error }
             // An election is not worth a warning, but at the start the endpoints may be wrong.
             let delay = hasRegistered && !isPermanent ? outageDelay : .zero
-            if log.noteFailure(error.message, at: .now, delay: delay) { warn("\(Self.cause(of: error)); retrying") }
+            if log.noteFailure(error.message, at: .now, delay: delay) { report(.failed(error)) }
             db.moveOn()
             return false
         }
-        if log.noteSuccess() { StandardError.write(line: "vikdb register: requests succeed again") }
+        if log.noteSuccess() { report(.recovered) }
         return true
     }
 
     private static func isPermanent(_ error: VikError) -> Bool {
-        let codes: [VikError.Code] = [.unauthorized, .forbidden, .badRequest, .tooLarge, .unexpectedResponse]
+        let codes: [VikError.Code] = [
+            .unauthorized, .forbidden, .badRequest, .tooLarge, .invalidConfiguration, .unexpectedResponse,
+        ]
         return error.outcome == .notApplied && codes.contains(error.code)
     }
 
     /// Random, so that the services of a recovering cluster do not all return at once.
     private static func retryInterval() -> Duration { .milliseconds(Int.random(in: 500...1_000)) }
 
-    private static func limit(to time: Duration, _ requests: @escaping Race.Work) async throws {
+    private func inTurn(_ requests: Race.Work) async throws {
+        guard try await pool.registrations.enter(until: nil) else { throw CancellationError() }
+        defer { pool.registrations.leave() }
+        try await requests()
+    }
+
+    private func limit(to time: Duration, _ requests: @escaping Race.Work) async throws {
         try await Race.run(requests) {
-            try await Task.sleep(for: time)
+            try await self.sleep(until: .now + time)
             throw VikError(.unavailable, "no node has responded in time")
         }
     }
 
-    private static func cause(of error: any Error) -> String { (error as? VikError)?.messageWithFlags ?? "\(error)" }
+    private func sleep(until end: Instant) async throws {
+        await pool.dialer.sleep(until: end)
+        try Task.checkCancellation()
+    }
 
-    private func warn(_ sentence: String) { StandardError.warn("register", sentence) }
+    private func warn(_ sentence: String) { report(.warning(sentence)) }
 }

@@ -1,6 +1,6 @@
-/// Decides which errors of a registration are worth a line, so that a retry every second does not fill the log. It has
+/// Decides which errors of a service are worth a line, so that a retry every second does not fill the log. It has
 /// no clock and does no I/O.
-struct RegistrationLog {
+struct FailureLog {
     /// Of different errors between two successes.
     private static let maxReported: Int = 32
 
@@ -20,7 +20,7 @@ struct RegistrationLog {
 
     /// Whether to report the recovery.
     mutating func noteSuccess() -> Bool {
-        defer { self = RegistrationLog() }
+        defer { self = FailureLog() }
         return !reported.isEmpty
     }
 }

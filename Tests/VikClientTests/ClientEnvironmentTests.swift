@@ -1,0 +1,18 @@
+import Testing
+import VikClient
+
+@Suite struct ClientEnvironmentTests {
+    @Test func emptyVariablesAreUnsetAndEndpointsMayHaveSpaces() throws {
+        let db = try VikClient(environment: ["VIKDB_ENDPOINTS": "a:1, http://b:2/", "VIKDB_TOKEN_FILE": ""])
+        #expect(db.endpoints.map(\.address) == ["a:1", "b:2"])
+    }
+
+    @Test(arguments: [
+        ("VIKDB_ENDPOINTS", "ftp://a", "invalid endpoint"), ("VIKDB_TOKEN_FILE", "app.hunter2", "VIKDB_TOKEN_FILE"),
+        ("VIKDB_TOKEN", "app hunter2", "token"), ("VIKDB_TLS_CERT_FILE", "a.pem", "VIKDB_TLS_KEY_FILE"),
+    ])
+    func invalidVariableIsAnErrorThatShowsNoSecret(name: String, value: String, cause: String) throws {
+        let error = try #require(throws: VikError.self) { try VikClient(environment: [name: value]) }
+        #expect(error.message.contains(cause) && !error.message.contains("hunter2"))
+    }
+}

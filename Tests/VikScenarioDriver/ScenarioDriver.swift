@@ -10,7 +10,8 @@ final class ScenarioDriver: Sendable {
     private let db: VikClient
     private let heldLocks = Atomic(0)
     private let holders = Mutex<[Task<Void, Never>]>([])
-    private let state = Mutex<[VikBytes: VikBytes]>([:])
+    private let mirror = Mutex<VikMirror?>(nil)
+    private let seenSums = Mutex<Set<Int>>([])
 
     static func main() throws {
         let driver = try ScenarioDriver(ProcessInfo.processInfo.environment)
@@ -23,18 +24,8 @@ final class ScenarioDriver: Sendable {
     }
 
     private init(_ environment: [String: String]) throws {
-        var configuration = VikClient.Configuration(token: environment["VIKDB_TOKEN"])
-        if let file = environment["VIKDB_TOKEN_FILE"] {
-            configuration.tokenProvider = { try String(contentsOfFile: file, encoding: .utf8) }
-        }
-        if let caFile = environment["VIKDB_TLS_CA_FILE"] {
-            configuration.tls = try VikClient.TLS(
-                caFile: caFile, certificateFile: environment["VIKDB_TLS_CERT_FILE"],
-                keyFile: environment["VIKDB_TLS_KEY_FILE"])
-        }
-        self.configuration = configuration
-        let timeout = Duration.seconds(Double(CommandLine.arguments[1])!)
-        db = VikClient(Array(CommandLine.arguments.dropFirst(2)), timeout: timeout, configuration: configuration)
+        configuration = VikClient.Configuration(token: environment["VIKDB_TOKEN"])
+        db = try VikClient.fromEnvironment().withTimeout(.seconds(Double(CommandLine.arguments[1])!))
     }
 
     private func response(to words: [String]) async -> String {
@@ -56,10 +47,16 @@ final class ScenarioDriver: Sendable {
         case "get_at": return try await db.get(key, at: .version(UInt64(numbers[0])))?.value ?? "missing"
         case "history": return try await db.history(of: key).reduce(0) { count, _ in count + 1 }
         case "scan": return try await scan(key)
-        case "follow": Task { try await follow(key) }
-        case "state": return state.withLock { $0.map { "\($0)=\($1)" }.sorted().joined(separator: " ") }
-        case "hold": for number in 0..<numbers[0] { hold("\(key)\(number)", ttl: numbers[1], repeats: false) }
-        case "lead": hold(key, ttl: numbers[0], repeats: true)
+        case "follow": try await follow(key)
+        case "state":
+            let entries = mirror.withLock { $0!.snapshot.entries }
+            return entries.map { "\($0)=\($1.value)" }.sorted().joined(separator: " ")
+        case "sums": return seenSums.withLock { $0.sorted() }
+        case "age": return mirror.withLock { $0!.age / .seconds(1) }
+        case "updates": try await update(key, times: numbers[0])
+        case "register": start(key, db.registration(key, "here", ttl: .seconds(numbers[0])).run)
+        case "hold": for number in 0..<numbers[0] { hold("\(key)\(number)", ttl: numbers[1]) }
+        case "lead": start(key, db.election(key, options: .init(ttl: .seconds(numbers[0])), lead: keep).run)
         case "held": return heldLocks.load(ordering: .relaxed)
         case "release":
             let tasks = holders.withLock { exchange(&$0, with: []) }
@@ -86,34 +83,44 @@ final class ScenarioDriver: Sendable {
     }
 
     private func follow(_ prefix: String) async throws {
-        for try await event in db.watch(prefix: prefix).events(initialState: true) {
-            state.withLock { state in
-                switch event {
-                case .reset: state = [:]
-                case .item(let entry): state[entry.key] = entry.value
-                case .changes(let changes, _): for change in changes { state[change.key] = change.value }
-                case .synced, .progress: break
+        let mirror = try await db.mirror(prefix: prefix)
+        self.mirror.withLock { $0 = mirror }
+        Task { try await mirror.run() }
+        Task {
+            for await snapshot in mirror.snapshots() {
+                let sum = snapshot.entries.values.compactMap { Int("\($0.value)") }.reduce(0, +)
+                seenSums.withLock { _ = $0.insert(sum) }
+            }
+        }
+    }
+
+    private func update(_ key: String, times: Int) async throws {
+        try await withThrowingDiscardingTaskGroup { group in
+            for _ in 0..<times {
+                group.addTask {
+                    try await self.db.update(key) { try VikBytes(json: ($0?.value.json(as: Int.self) ?? 0) + 1) }
                 }
             }
         }
     }
 
-    private func hold(_ name: String, ttl: Int, repeats: Bool) {
+    private func hold(_ name: String, ttl: Int) {
+        start(name) { [self] in try await db.withLock(name, options: .init(ttl: .seconds(ttl)), keep) }
+    }
+
+    private func keep(_: VikClient.Lock) async throws {
+        heldLocks.add(1, ordering: .relaxed)
+        defer { heldLocks.subtract(1, ordering: .relaxed) }
+        try await Task.sleep(for: .seconds(86_400))
+    }
+
+    private func start(_ name: String, _ work: @escaping @Sendable () async throws -> Void) {
         let task = Task {
-            repeat {
-                do {
-                    try await db.withLock(name, ttl: .seconds(ttl)) { [self] _ in
-                        heldLocks.add(1, ordering: .relaxed)
-                        defer { heldLocks.subtract(1, ordering: .relaxed) }
-                        try await Task.sleep(for: .seconds(86_400))
-                    }
-                } catch let error as VikError {
-                    FileHandle.standardError.write(Data("\(name): \(error)\n".utf8))
-                    if error.code != .lockLost { return }
-                } catch {
-                    return
-                }
-            } while repeats
+            do {
+                try await work()
+            } catch {
+                if error is VikError { FileHandle.standardError.write(Data("\(name): \(error)\n".utf8)) }
+            }
         }
         holders.withLock { $0.append(task) }
     }

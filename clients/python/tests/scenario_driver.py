@@ -1,9 +1,9 @@
 """The Python client as the shared scenarios see it. Tests/VikScenarioDriver is its twin.
 
-    scenario_driver.py TIMEOUT ENDPOINT…
+    scenario_driver.py TIMEOUT
 
 Each line of input names a method of `Driver`, followed by a key and numbers. The response is one line: the result,
-"ok" if there is none, or "error" and a code. Credentials come from the VIKDB_* variables.
+"ok" if there is none, or "error" and a code. Endpoints and credentials come from the VIKDB_* variables.
 """
 
 import logging
@@ -19,6 +19,8 @@ class Driver:
     def __init__(self, db):
         self.db = db
         self._locks = set()
+        self._registrations = []
+        self._sums = set()
 
     def describe(self):
         """All that printing the client or its settings shows."""
@@ -45,7 +47,26 @@ class Driver:
 
     def follow(self, prefix):
         """Keeps a copy of these keys, for `state`."""
-        self._mirror = self.db.mirror(prefix).start()
+        self._mirror = self.db.mirror(prefix, on_change=self._note_sum).start()
+
+    def sums(self):
+        """The sums of the numbers in all states that the copy has had."""
+        return sorted(self._sums)
+
+    def age(self):
+        return self._mirror.age
+
+    def updates(self, key, count):
+        """Adds one that many times at once."""
+        with ThreadPoolExecutor(count) as threads:
+            list(threads.map(self.db.update, [key] * count, [lambda old: str(int(old.text) + 1 if old else 1)] * count))
+
+    def register(self, key, ttl):
+        """Keeps a key until `release`. Errors go to the log."""
+        try:
+            self._registrations.append(self.db.register(key, "here", ttl=ttl).start())
+        except vikdb.Error as error:
+            print(f"{key}: {error.code}", file=sys.stderr)
 
     def state(self):
         return " ".join(sorted(f"{key}={entry.text}" for key, entry in self._mirror.snapshot().items()))
@@ -63,6 +84,8 @@ class Driver:
         return len(self._locks)
 
     def release(self):
+        while self._registrations:
+            self._registrations.pop().close()
         threads = [threading.Thread(target=self._locks.pop().release) for _ in range(len(self._locks))]
         for thread in threads:
             thread.start()
@@ -97,6 +120,9 @@ class Driver:
         for _ in range(count):
             self.db.get(key)
 
+    def _note_sum(self, snapshot):
+        self._sums.add(sum(int(entry.text) for entry in snapshot.values() if entry.text.isdigit()))
+
     def _hold(self, name, ttl, repeats):
         while True:
             try:
@@ -112,7 +138,7 @@ class Driver:
 
 def main():
     logging.basicConfig()
-    driver = Driver(vikdb.Client(sys.argv[2:], timeout=float(sys.argv[1])))
+    driver = Driver(vikdb.Client(timeout=float(sys.argv[1])))
     for line in sys.stdin:
         command, *words = line.split()
         try:

@@ -25,10 +25,11 @@ class ClientProcess:
     """Call it with a command of scenario_driver.py. A setting such as `token_file` becomes its VIKDB_* variable."""
 
     def __init__(self, command, endpoints, timeout=PATIENCE, descriptors=1024, **settings):
+        settings["endpoints"] = ",".join(endpoints)
         environment = os.environ | {f"VIKDB_{name.upper()}": str(value) for name, value in settings.items()}
         self._log = tempfile.NamedTemporaryFile()
         self.process = subprocess.Popen(
-            ["prlimit", f"--nofile={descriptors}", *command, str(timeout), *endpoints],
+            ["prlimit", f"--nofile={descriptors}", *command, str(timeout)],
             env=environment,
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,

@@ -1,6 +1,7 @@
 """The rules that the Python and the Swift client both keep. Each scenario drives a program in either language."""
 
 import contextlib
+import json
 import os
 import shutil
 import time
@@ -192,6 +193,95 @@ def test_a_restore_resets_a_copy_and_ends_a_lock_whose_successor_has_a_higher_fe
         restore(cluster, tmp_path / "backup")
         eventually(lambda: client("state") == "c/kept=before")
         assert eventually(lambda: db.get("leader")).version > fence
+
+
+# Services
+
+
+def test_a_mirror_never_shows_part_of_a_transaction(start, cluster, db, key):
+    client = start(cluster.endpoints)
+    client("follow", key)
+    for number in range(100):
+        db.transaction(then=[txn.put(key + "a", str(number)), txn.put(key + "b", str(99 - number))])
+    db.put(key + "c", "1000")
+    eventually(lambda: "1099" in client("sums"))
+    assert set(json.loads(client("sums"))) <= {0, 99, 1099}
+
+
+def test_a_mirror_and_a_registration_outlast_an_outage(start):
+    with Cluster(1) as cluster:
+        client = start(cluster.endpoints)
+        client("follow", "s/")
+        client("register", "s/1", LONG_TTL)
+        eventually(lambda: client("state") == "s/1=here")
+        cluster.nodes[0].kill()
+        eventually(lambda: float(client("age")) > 3)
+        assert client("state") == "s/1=here"
+        cluster.nodes[0].start()
+        eventually(lambda: float(client("age")) < 3)
+        client("release")
+        eventually(lambda: client("state") == "")
+
+
+def test_a_registration_returns_after_a_delete_but_leaves_a_successor_alone(start, cluster, db, key):
+    client = start(cluster.endpoints)
+    client("register", key, 5)
+    db.revoke_lease(eventually(lambda: db.get(key)).lease)
+    eventually(lambda: db.get(key))
+    db.put(key, "successor")
+    time.sleep(2)
+    client("release")
+    assert db.get(key).text == "successor"
+
+
+@pytest.mark.real_time
+def test_workers_that_compute_do_not_cost_a_registration(start, cluster, db, key):
+    client = start(cluster.endpoints)
+    client("register", key, 5)
+    version = eventually(lambda: db.get(key)).version
+    client("compute", key + "/", 4, LONG_TTL, 7)
+    assert db.get(key).version == version
+
+
+def test_a_standby_takes_over_with_a_higher_fence_and_the_loser_competes_again(start, cluster, db, key):
+    first, second = start(cluster.endpoints), start(cluster.endpoints)
+    first("lead", key, LONG_TTL)
+    first.wait_until_holding(1)
+    second("lead", key, LONG_TTL)
+    for loser, winner in [(first, second), (second, first)]:
+        eventually(lambda: tickets(db, key))
+        fence = db.get(key).version
+        db.delete(key)
+        winner.wait_until_holding(1)
+        loser.wait_until_holding(0)
+        assert db.get(key).version > fence
+
+
+def test_concurrent_updates_all_count_and_keep_the_expiry(start, cluster, db, key):
+    client = start(cluster.endpoints)
+    client("updates", key, 10)
+    db.put(key, db.get(key).text, ttl=LONG_TTL)
+    client("updates", key, 10)
+    assert db.get(key).text == "20"
+    assert db.get(key).expires_in
+
+
+def test_a_wrong_token_ends_a_new_service_and_is_logged_by_a_running_mirror(start, guarded_node, key, tmp_path):
+    url, token_command = guarded_node
+    file = tmp_path / "token"
+    file.write_text("app.wrong")
+    client = start([url], token_file=file)
+    assert client("follow", key) == "error unauthorized"
+    client("register", key, 5)
+    eventually(lambda: "unauthorized" in client.log)
+    rights = f"read:{key},write:{key}"
+    file.write_text(token_command("create", "a" + key[:8], "-allow", rights))
+    assert client("follow", key) == "ok"
+    token_command("delete", "a" + key[:8])
+    eventually(lambda: "falling behind" in client.log)
+    file.write_text(token_command("create", "b" + key[:8], "-allow", rights), encoding="utf-16")
+    client("increment", key)
+    eventually(lambda: client("state") == f"{key}=1")
 
 
 # Proxies

@@ -21,6 +21,8 @@ package protocol FileSystem: Sendable {
     func rename(_ source: String, to target: String) throws(StorageError)
     /// Removes a file. Durable after ``syncDirectory(_:)``.
     func remove(_ path: String) throws(StorageError)
+    /// The same, but its space may return over some seconds, and anyone who opens it at that moment may see it shrink.
+    func removeGradually(_ path: String) throws(StorageError)
     func exists(_ path: String) -> Bool
     /// The canonical path of a directory, which need not exist: absolute, without links, dots or double slashes.
     func canonicalPath(_ directory: String) -> String
@@ -44,6 +46,8 @@ package protocol FileSystem: Sendable {
 }
 
 extension FileSystem {
+    package func removeGradually(_ path: String) throws(StorageError) { try remove(path) }
+
     /// Durably renames `temporary` to `path`, replacing any existing file. Its contents must already be durable.
     package func replaceFile(at path: String, by temporary: String) throws(StorageError) {
         try rename(temporary, to: path)

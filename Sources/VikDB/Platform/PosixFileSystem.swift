@@ -78,6 +78,12 @@ package struct PosixFileSystem: FileSystem {
         guard unlink(path) == 0 else { throw failure("remove", path) }
     }
 
+    package func removeGradually(_ path: String) throws(StorageError) {
+        let descriptor = Glibc.open(path, O_WRONLY | O_NOFOLLOW | O_CLOEXEC)
+        defer { if descriptor >= 0 { GradualRemoval.close(descriptor) } }
+        try remove(path)
+    }
+
     package func exists(_ path: String) -> Bool {
         var status = stat()
         return lstat(path, &status) == 0

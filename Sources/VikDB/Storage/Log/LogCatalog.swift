@@ -145,7 +145,7 @@ final class LogCatalog: Sendable {
         let numbers = state.withLock { $0.discarded.map(\.number) }
         guard !numbers.isEmpty else { return }
         for number in numbers {
-            try fileSystem.remove(path(number))
+            try fileSystem.removeGradually(path(number))
             state.withLock { state in state.discarded.removeAll { $0.number == number } }
         }
         try fileSystem.syncDirectory(directory)
@@ -178,6 +178,8 @@ final class LogCatalog: Sendable {
             return extents
         }
     }
+
+    func isLive(_ segment: UInt32) -> Bool { state.withLock { $0.segments.contains(segment) } }
 
     /// The file of a segment, which is opened if necessary; nil if the segment was discarded in the meantime.
     func file(of segment: UInt32) throws(StorageError) -> (any File)? {

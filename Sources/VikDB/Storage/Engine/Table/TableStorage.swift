@@ -80,7 +80,7 @@ struct TableStorage: Sendable {
         do throws(StorageError) {
             while let number = rest.first {
                 do throws(StorageError) {
-                    try fileSystem.remove(path(number))
+                    try fileSystem.removeGradually(path(number))
                 } catch .io(_, _, ENOENT) {
                     // A history table is dropped if somebody has deleted its file.
                 }

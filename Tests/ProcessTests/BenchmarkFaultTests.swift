@@ -23,6 +23,8 @@ extension ProcessTests {
             let unknown: Int
             let abandoned: Int
             let wrongGets: Int
+            let uncheckedPuts: Int
+            let commitsPerSecond: Double
             let latencyUs: [String: Double]
             let failedAttempts: [String: Int]
             let runs: [Run]
@@ -121,7 +123,7 @@ extension ProcessTests {
             #expect(run.output.contains("correctly from each of 2 addresses"), "\(run.output)\(run.errors)")
         }
 
-        /// Each attempt at a node that hangs takes 15 seconds.
+        /// Each attempt at a node that hangs takes seconds.
         @Test func retryGoesToAnotherNodeThanTheOneThatFailed() throws {
             let node = try SingleNode()
             let shell = CommandShell(node)
@@ -281,6 +283,57 @@ extension ProcessTests {
         @Test func versionIsThatOfTheNode() throws {
             let node = try Finished(Program.vikdb, ["-version"]).output
             #expect(try Finished(Program.vikbench, ["--version"]).output == node.replacing("vikdb", with: "vikbench"))
+        }
+
+        @Test func signalDuringTheOnlyRunReportsItAndReadsItsKeysBack() throws {
+            let node = try SingleNode()
+            let shell = CommandShell(node)
+            defer { extendLifetime((node, shell)) }
+            let run = try shell.start("run", Self.benchmark + "--rate 2 --duration 1h --clients 5000")
+            try waitForKeys(2, shell)
+            run.signal(SIGINT)
+            #expect(try run.wait() == .code(130))
+            let figures = try Figures(json: run.output)
+            #expect(figures.interrupted && figures.runs[0].acknowledged >= 2 && figures.abandoned == 0)
+            #expect(figures.commitsPerSecond <= 2)
+            #expect(run.errors.contains("keys read back correctly"), "\(run.errors)")
+        }
+
+        @Test(arguments: [("--ops 10", 0), ("--ops 25", 45), ("--ops 25 --verify-all", 0)])
+        func onlyPutsThatTheirOwnRunOverwritesGoUnchecked(flags: String, unchecked: Int) throws {
+            let run = try CommandShell().run(
+                "vikbench --nodes 1 --dir . --clients 1 --keys 10 --runs 3 --json - " + flags)
+            #expect(try Figures(json: run.output).uncheckedPuts == unchecked)
+            #expect(run.errors.contains("overwritten unchecked") == (unchecked > 0))
+        }
+
+        @Test func failedStartReplacesAnOlderReport() throws {
+            let run = try CommandShell().run(
+                """
+                vikbench --nodes 1 --dir . --ops 5 --json a --report b >/dev/null
+                vikbench --dir missing --json a --report b; cat a b
+                """)
+            #expect(run.output.contains(#""verified" : false"#) && run.output.contains("NOT VERIFIED"), "\(run.output)")
+        }
+
+        @Test func clientsLeaveASilentNodeBeforeTheFullTimeout() throws {
+            let node = try SingleNode()
+            let shell = CommandShell(node)
+            defer { extendLifetime((node, shell)) }
+            let run = try shell.start("run", Self.benchmark + "--rate 50 --duration 1h --timeout 1s --clients 1")
+            try waitForKeys(2, shell)
+            node.process.signal(SIGSTOP)
+            #expect(try run.wait() == .code(1))
+            #expect(run.errors.contains("no response within 2.5 s"), "\(run.errors)")
+        }
+
+        @Test func missingMajorityIsBlamedOnTheNodesThatAreDown() throws {
+            let cluster = ClusterProcess(nodes: 2)
+            defer { extendLifetime(cluster) }
+            try cluster.nodes[0].start()
+            let addresses = cluster.nodes.map { "\($0.host):\($0.apiPort)" }
+            let run = try CommandShell().run("vikbench --target " + addresses.joined(separator: ","))
+            #expect(run.errors.contains("majority of its nodes: no response from \(addresses[1])"), "\(run.errors)")
         }
     }
 }

@@ -8,7 +8,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-readonly last_release=527be70e
+last_release=$(cat scripts/last-release.txt)
 if ! commit=$(git rev-parse --quiet --verify "${1:-$last_release}^{commit}"); then
     echo "The commit ${1:-$last_release} is not in this repository; in a shallow clone, run git fetch --unshallow" >&2
     exit 1

@@ -3,7 +3,7 @@
 #
 #     programs      `swift package experimental-install`, the Debian package and the Python client. Needs `make build`.
 #     dependency    a package that depends on this one: the examples on the first page of VikClient's documentation,
-#                   and `vikdb` by a git URL. It builds everything that it needs.
+#                   `vikdb` by a git URL, and clients/swift-example. It builds everything that it needs.
 #
 #     scripts/install-check.sh [PART]               default: both
 #     VIKDB_PORT=9080 scripts/install-check.sh      uses the six ports from 9080 on
@@ -19,7 +19,7 @@ case $part in
         ;;
 esac
 
-readonly swift=${SWIFT:-swift} page=$PWD/Sources/VikClient/VikClient.docc/VikClient.md
+readonly swift=${SWIFT:-swift} page=Sources/VikClient/VikClient.docc/VikClient.md
 export VIKDB_PORT=${VIKDB_PORT:-21280}
 work=$(mktemp -d)
 readonly work repository=$work/VikDB app=$work/app
@@ -52,10 +52,10 @@ start_cluster() {
     diff <(echo "$1") <("$1" get installed -endpoints "http://localhost:$((VIKDB_PORT + 4))")
 }
 
-# Prints the page's code blocks in one language, from the given number to another, or to the last.
+# Prints the code blocks of a page in one language, from the given number to another, or to the last.
 blocks() {
-    awk -v fence="\`\`\`$1" -v first="$2" -v last="${3:-1000}" \
-        '/^```/ { inside = $0 == fence && ++count >= first && count <= last; next } inside' "$page"
+    awk -v fence="\`\`\`$2" -v first="$3" -v last="${4:-1000}" \
+        '/^```/ { inside = $0 == fence && ++count >= first && count <= last; next } inside' "$1"
 }
 
 check_programs() {
@@ -78,31 +78,53 @@ check_programs() {
 }
 
 # Other packages get version ranges. The shared cache would keep a copy of the temporary repository.
-build_in_app() {
-    env -u VIKDB_PINNED "$swift" build --quiet --package-path "$app" --cache-path "$work/cache" --product "$1" \
+swift_in_app() {
+    env -u VIKDB_PINNED "$swift" "$@" --quiet --package-path "$app" --cache-path "$work/cache" \
         --disable-index-store -debug-info-format none
 }
 
-check_dependency() {
-    step "VikClient by a path"
-    mkdir -p "$app/Sources/hello"
-    blocks swift 1 1 >"$app/Package.swift"
+# Builds the examples of $work/NAME.md as $work/NAME.
+build_examples() {
     # The example's key must not expire before it is scanned, however busy the machine is.
-    blocks swift 2 | sed 's|after(.seconds(2))|after(.seconds(10))|' |
+    blocks "$work/$1.md" swift 2 | sed 's|after(.seconds(2))|after(.seconds(10))|' |
         sed "s|:8080\"|:$VIKDB_PORT\"|; s|:8082\"|:$((VIKDB_PORT + 2))\"|; s|:8084\"|:$((VIKDB_PORT + 4))\"|" \
             >"$app/Sources/hello/main.swift"
-    build_in_app hello
-    cp "$app/.build/debug/hello" "$work/hello"
+    swift_in_app build --product hello
+    cp "$app/.build/debug/hello" "$work/$1"
+}
+
+check_dependency() {
+    local examples
+    step "VikClient by a path"
+    mkdir -p "$app/Sources/hello"
+    blocks "$page" swift 1 1 >"$app/Package.swift"
+    cp "$page" "$work/current.md"
+    git show "$(cat scripts/last-release.txt):$page" >"$work/released.md"
+    for examples in released current; do build_examples "$examples"; done
 
     step "vikdb by a git URL"
     sed -i "s|name: \"VikDB\", path: \"../VikDB\"|url: \"file://$repository\", branch: \"main\"|" "$app/Package.swift"
     grep -q file:// "$app/Package.swift"
-    build_in_app vikdb
-    start_cluster "$app/.build/debug/vikdb"
+    swift_in_app build --product vikdb
 
-    step "the examples of VikClient"
-    timeout 60 "$work/hello" | tee "$work/output"
-    diff <(blocks text 1) "$work/output"
+    for examples in released current; do
+        step "the $examples examples of VikClient"
+        start_cluster "$app/.build/debug/vikdb"
+        timeout 60 "$work/$examples" | tee "$work/output"
+        diff <(blocks "$work/$examples.md" text 1) "$work/output"
+    done
+    if grep -E 'swift-configuration|swift-service-lifecycle' "$app/Package.resolved"; then
+        echo "Those packages are fetched without the trait Services." >&2
+        exit 1
+    fi
+
+    step "the example service"
+    # It takes the place of the first package, whose compiled dependencies it reuses.
+    rm -r "$app/Sources" "$app/Package.resolved"
+    cp -r "$repository"/clients/swift-example/* "$app"
+    VIKDB_REPOSITORY=file://$repository VIKDB_ENDPOINTS=http://localhost:$VIKDB_PORT swift_in_app test
+    stop_cluster
+    PATH=$app/.build/debug:$PATH PYTHONPATH=scripts/measure python3 -B "$app/Tests/outages.py" mailer
 }
 
 # The working tree as a repository of its own, so that uncommitted changes are tested too.

@@ -1,0 +1,50 @@
+import Configuration
+import Hummingbird
+import Logging
+import VikClient
+
+/// A service of which any number of copies may run: `PORT=9001 swift run`. Each registers itself and serves the current
+/// settings, and one of them sends the mail.
+@main
+enum Mailer {
+    private static let logger = Logger(label: "mailer")
+
+    static func main() async throws {
+        let db = try VikClient.fromEnvironment()
+        let provider = try await VikProvider(db, prefix: "config/")
+        let config = ConfigReader(providers: [EnvironmentVariablesProvider(), provider])
+        let port = config.int(forKey: "port", default: 9001)
+
+        let registration = db.registration("services/mailer/\(port)", "127.0.0.1:\(port)")
+        let election = db.election("mailer/leader", options: .init(ttl: .seconds(10))) { lock in
+            logger.info("leading with fence \(lock.fence)")
+            try await sendMail(db, fence: lock.fence)
+        }
+
+        let router = Router()
+        router.get { _, _ -> String in
+            // The values of a snapshot belong together.
+            let settings = config.snapshot()
+            let rate = settings.int(forKey: "mail.rate", default: 1)
+            return "\(rate) per second from \(settings.string(forKey: "mail.sender", default: "nobody"))\n"
+        }
+        var app = Application(router: router, configuration: .init(address: .hostname(port: port)), logger: logger)
+        app.addServices(provider, registration, election)
+        try await app.runService()
+    }
+
+    /// Counts instead of sending.
+    private static func sendMail(_ db: VikClient, fence: UInt64) async throws {
+        while true {
+            do {
+                _ = try await db.transaction(if: [.version(of: "mailer/leader", .equal, fence)]) {
+                    $0.increment("mailer/sent")
+                }
+            } catch let error as VikError where error.code == .unavailable {
+                // An error that leaves this function would end the service.
+                logger.warning("\(error)")
+            }
+            try await Task.sleep(for: .seconds(1))
+        }
+    }
+}

@@ -6,7 +6,7 @@ export VIKDB_PINNED = 1
 
 .PHONY: build run test suite lint api-check etcd-check archive-check monitoring-check ui-check dist deb deb-check \
 	wheel image artifacts container-check install-check compat-check upgrade-check simulation-check release-check \
-	soak coverage sanitize bench docs format clean
+	released-client-check instruction-check soak coverage sanitize bench docs format clean
 
 build:
 	@scripts/prerequisites.sh build
@@ -112,6 +112,16 @@ compat-check:
 	@scripts/prerequisites.sh build
 	@scripts/compat-check.sh $(RELEASE)
 
+# The last release's Python tests, against this client and node. Needs the git history.
+released-client-check: build
+	@scripts/prerequisites.sh test
+	@scripts/released-client-check.sh
+
+# Whether an operation takes more instructions than recorded.
+instruction-check: build
+	@scripts/prerequisites.sh instruction-check
+	scripts/measure/instructions.py --check
+
 # A cluster of the last release, or of COMMIT, upgraded to this build. Needs the git history.
 upgrade-check:
 	@scripts/prerequisites.sh test
@@ -152,10 +162,10 @@ docs:
 	@scripts/docs.sh
 
 format:
-	$(SWIFT) format --in-place --recursive --parallel Package.swift Sources Tests
+	$(SWIFT) format --in-place --recursive --parallel Package.swift Sources Tests clients/swift-example
 
 # Keeps the data of `make run`; remove ./data by hand.
 clean:
 	rm -rf .build .build-coverage .build-thread .build-address .build-docs .build-api .build-upgrade \
 		.build-python .build-python-client .build-etcd .build-archive .build-dist .build-wheel .build-containers \
-		dist vikdb vikbench
+		.build-release dist vikdb vikbench

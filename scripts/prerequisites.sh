@@ -83,6 +83,7 @@ case $task in
         PATH=$PATH:/usr/sbin command -v debootstrap >/dev/null || packages+=(debootstrap)
         command -v python3 >/dev/null || packages+=(python3)
         ;;
+    instruction-check) command -v valgrind >/dev/null || packages+=(valgrind) ;;
     monitoring-check) command -v promtool >/dev/null || packages+=(prometheus) ;;
 esac
 [ ${#packages[@]} -gt 0 ] || exit 0

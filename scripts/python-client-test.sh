@@ -17,5 +17,5 @@ fi
 scripts/python-tools.sh "$tools" h11==0.16.0 pytest==9.2.0 \
     fastapi==0.162.5 gevent==26.9.0 gunicorn==27.0.1 uvicorn==0.54.0
 
-cd clients/python
+cd "${VIKDB_PYTHON_CLIENT:-clients/python}"
 PATH=$binaries:$PATH:/usr/sbin PYTHONPATH=$PWD/src exec "$tools/bin/python" -m pytest --quiet "$@"

@@ -1,5 +1,7 @@
 #!/usr/bin/env bash
 # The checks that are too slow for .ci/run. It continues after a failure, since a run takes hours. Needs root.
+#
+# A second run on the same commit leaves out the steps that have passed. Delete .build-release to repeat them.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -17,13 +19,32 @@ test_fresh_clone() {
         env -u VIKDB_PINNED "${SWIFT:-swift}" test --package-path "$work/clone"
 }
 
+if [ -n "$(git status --porcelain)" ]; then
+    echo "The results are recorded for a commit, so commit your changes first." >&2
+    exit 1
+fi
+passed=.build-release/$(git rev-parse HEAD)
+mkdir -p .build-release
+touch "$passed"
 status=0
-step test_fresh_clone || status=1
+
+check() {
+    if grep -qxF -- "$*" "$passed"; then
+        echo "earlier  passed  $*" | tee -a "$work/times"
+    elif step "$@"; then
+        echo "$*" >>"$passed"
+    else
+        status=1
+    fi
+}
+
+check test_fresh_clone
 for seed in 1 2 3; do
-    step env VIK_STALLS="$seed" make test || status=1
+    check env VIK_STALLS="$seed" make test
 done
-step make install-check PART=dependency || status=1
-for target in simulation-check etcd-check archive-check monitoring-check deb deb-check container-check docs sanitize; do
-    step make "$target" || status=1
+check make install-check PART=dependency
+for target in released-client-check instruction-check simulation-check soak etcd-check archive-check monitoring-check \
+    deb deb-check container-check docs sanitize; do
+    check make "$target"
 done
 exit "$status"

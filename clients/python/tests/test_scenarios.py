@@ -435,6 +435,8 @@ def test_a_standby_warns_of_an_expired_certificate_and_follows_its_replaced_file
 
     install(key_file=CERTIFICATES / "node.key")
     eventually(lambda: drop_connections() or client("gets", key, 1) != "ok")
+    # That may have been a mere timeout, with connections that were opened before the reload.
+    drop_connections()
     db.delete(key)
     eventually(lambda: any("waiting" in line for line in client.warnings))
     assert client("held") == "0"

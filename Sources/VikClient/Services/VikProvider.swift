@@ -2,7 +2,7 @@
     import Configuration
     import ServiceLifecycle
 
-    /// Live configuration for swift-configuration. With the prefix `config/`, `mail.rate` is the key `config/mail/rate`.
+    /// A provider for swift-configuration. With the prefix `config/`, `mail.rate` is the key `config/mail/rate`.
     ///
     /// Values parse as environment variables do, without a final newline. One that does not parse is logged by its key,
     /// because a `ConfigReader` silently uses its default. Only fetching makes a request.

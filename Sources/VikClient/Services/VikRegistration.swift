@@ -42,8 +42,8 @@ public struct VikRegistration: Sendable {
 }
 
 extension VikClient {
-    /// A key that exists during ``VikRegistration/run()``, and for at most `ttl` after this process dies. The token must
-    /// allow reading and writing it.
+    /// A key that exists during ``VikRegistration/run()``, and for at most `ttl` after this process dies. The token
+    /// must allow reading and writing it.
     public func registration(
         _ key: some VikBytesConvertible, _ value: some VikBytesConvertible, ttl: Duration = .seconds(30)
     ) -> VikRegistration {

@@ -15,7 +15,9 @@ extension TextWriter {
 
     /// The position of the next byte that needs an escape, or the end. Tests eight bytes at a time.
     private static func nextEscape(in text: UnsafeRawBufferPointer, from start: Int) -> Int {
-        let (space, quote, backslash) = (UInt8(ascii: " "), UInt8(ascii: "\""), UInt8(ascii: "\\"))
+        let space = UInt8(ascii: " ")
+        let quote = UInt8(ascii: "\"")
+        let backslash = UInt8(ascii: "\\")
         var position = start
         while text.count - position >= 8 {
             let word = text.loadUnaligned(fromByteOffset: position, as: UInt64.self).littleEndian

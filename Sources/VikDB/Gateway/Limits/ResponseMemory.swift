@@ -3,7 +3,7 @@ import VikNetwork
 
 /// Counts the large responses that a loop's clients have not read yet. A body that several of them share counts once.
 ///
-/// The methods that reserve memory return the slots whose connections must be closed for it, or nil if there is no room.
+/// Methods that reserve memory return the slots whose connections must be closed for it, or nil if there is no room.
 struct ResponseMemory {
     private enum Holder: Hashable {
         case slot(Int)

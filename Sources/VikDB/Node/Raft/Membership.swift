@@ -13,7 +13,7 @@ package struct IndexedConfiguration: Equatable, Sendable {
 
 /// The members of the cluster according to this log.
 ///
-/// The log may hold several configurations. "Elections while logs differ" in docs/elections.md explains which one
+/// The log may hold several configurations. "Elections while logs differ" in docs/invariants.md explains which one
 /// applies to each decision.
 struct Membership {
     /// Every configuration in the log that may still matter: the newest committed one and all after it. Invariant: in

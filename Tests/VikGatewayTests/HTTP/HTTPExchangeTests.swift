@@ -342,6 +342,7 @@ import VikWire
         // A stopping node does not wait for the rest.
         var stopped = Script(Name.sending.path + [.stop, .partTaken])
         #expect(stopped.report(.part) == .close)
+        #expect(stopped.report(.largeBody) == .none)
     }
 
     /// An evicted connection still gets the response that the node is about to give.

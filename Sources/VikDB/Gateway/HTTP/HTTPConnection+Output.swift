@@ -118,7 +118,8 @@ extension HTTPConnection {
             guard loop.share(response.body, slot: slot) else { return answer(.tooManyAnswers) }
             record(response.status, because: reason)
             write(encoded(response, ResponseFraming(framing.connection, omitsBody: true)))
-            return sendPart(of: response.body, slot: slot)
+            perform(report(.largeBody))
+            return sendPart(of: response.body)
         }
         guard case .respond(let framing) = report(.answer(closes: closes)) else { return close() }
         record(response.status, because: reason)
@@ -132,18 +133,29 @@ extension HTTPConnection {
     }
 
     /// Sends the next part of a shared body. TLS copies what it is given, so a part is too small to be counted.
-    func sendPart(of body: ByteBuffer, slot: Int) {
+    private func sendPart(of body: ByteBuffer) {
         var rest = body
-        if !loop.isStopping, let part = rest.readSlice(length: GatewayOptions.countedAnswerBytes - 1) {
-            source = .sharedBody(rest)
-            perform(report(.part))
-            return write(part, isPart: true)
+        guard let part = rest.readSlice(length: GatewayOptions.countedAnswerBytes - 1) else {
+            return perform(report(.partTaken))
         }
+        source = .sharedBody(rest)
+        write(part, isPart: true)
+    }
+
+    /// For the exchange, a shared body is one transfer with one deadline.
+    private func continueAfterPart() {
+        guard case .sharedBody(let rest) = source else { return perform(report(.partTaken)) }
+        loop.eventLoop.assumeIsolated().execute { [self] in
+            guard slot != nil else { return }
+            sendPart(of: rest)
+            resume()
+        }
+    }
+
+    func finishSharedBody(_ rest: ByteBuffer, slot: Int) {
         source = nil
         loop.stopSharing(slot: slot)
-        guard hold(rest, slot: slot), case .respond(let framing) = report(.answer(closes: false)) else {
-            return close()
-        }
+        guard case .respond(let framing) = report(.answer(closes: false)) else { return close() }
         // A slice would keep the whole body alive.
         write(ByteBuffer(buffer: rest))
         endResponse(framing)
@@ -209,7 +221,7 @@ extension HTTPConnection {
             let promise = loop.eventLoop.makePromise(of: Void.self)
             promise.futureResult.assumeIsolated().whenComplete { [self] _ in
                 if isCounted, let slot { loop.releaseAnswer(count, slot: slot) }
-                if isPart { perform(report(.partTaken)) }
+                if isPart { continueAfterPart() }
             }
             written = promise
         }

@@ -284,12 +284,7 @@ final class HTTPConnection: ChannelDuplexHandler {
             switch source {
             case .backup(let id): loop.backUp(.next(id), slot: slot)
             case .feed: loop.feed.partWasSent(slot)
-            case .sharedBody(let rest):
-                loop.eventLoop.assumeIsolated().execute { [self] in
-                    guard self.slot != nil else { return }
-                    sendPart(of: rest, slot: slot)
-                    resume()
-                }
+            case .sharedBody(let rest): finishSharedBody(rest, slot: slot)
             }
         case .reject(let reason): reject(reason)
         case .linger: linger()

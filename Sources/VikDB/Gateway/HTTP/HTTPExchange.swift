@@ -102,6 +102,8 @@ package struct HTTPExchange: Sendable {
         case part
         /// The kernel has accepted that part.
         case partTaken
+        /// Like ``part``, for all but the end of a body that is complete, and so is sent even while the node stops.
+        case largeBody
         /// The kernel has accepted all responses, after ``Action/linger``.
         case flushed
         /// Whether the channel can take more responses without buffering too much.
@@ -209,7 +211,9 @@ package struct HTTPExchange: Sendable {
             if case .waiting = state, !isStopping { deadline = TransferDeadline(fixed: now + timeouts.longAnswer) }
             return .none
         case .answer(let closes): return answer(closes: closes, now, taken())
-        case .part: return sendPart(now, taken())
+        // There is no time for the remaining parts.
+        case .part where isStopping: return .close
+        case .part, .largeBody: return sendPart(now, taken())
         case .partTaken:
             guard case .sending(let framing) = state else { return .none }
             state = .waiting(framing)
@@ -351,9 +355,8 @@ package struct HTTPExchange: Sendable {
         return .respond(framing)
     }
 
-    /// Closes the connection if the node is stopping, because there is no time for the remaining parts.
     private mutating func sendPart(_ now: GatewayInstant, _ taken: @autoclosure () -> Int) -> Action {
-        guard case .waiting(let framing) = state, !isStopping else { return .close }
+        guard case .waiting(let framing) = state else { return .close }
         state = .sending(framing)
         beginTransfer(timeouts.write, now, moved: taken())
         return .none

@@ -16,7 +16,7 @@ package struct ConnectionError: Error, CustomStringConvertible {
 
 /// How long to wait for a node.
 package struct WaitLimit: Sendable {
-    /// How long the node may send nothing.
+    /// How long the node may neither send nor receive anything.
     var silence: Duration
     /// When to give up even if it is still sending.
     var deadline: Instant?
@@ -39,6 +39,7 @@ struct Dialer: Sendable {
     let token: SharedToken?
     let resolver: HostResolver
     var logger: Logger?
+    let handshakeWarnings = HandshakeWarnings()
 }
 
 /// One HTTP connection to a node, for one task at a time. It closes when the last reference goes, and must not be
@@ -48,11 +49,14 @@ struct Dialer: Sendable {
 package final class NodeConnection: Sendable {
     /// Larger than any line of a watch, and any response except a backup.
     static let maxBodyBytes = 64 << 20
+    /// A smaller body is sent in one flight of packets.
+    private static let minUploadBytes: Int = 16 << 10
+    private static let uploadCheckInterval: Duration = .milliseconds(250)
 
     let target: APITarget
     /// The ``ProxyRoute`` label of all its requests.
     let route: String?
-    private let token: SharedToken?
+    private let dialer: Dialer
     private let channel: any Channel
     private let inbox: Inbox
 
@@ -96,7 +100,7 @@ package final class NodeConnection: Sendable {
         self.route = route
         self.channel = channel
         self.inbox = inbox
-        token = dialer.token
+        self.dialer = dialer
     }
 
     deinit {
@@ -123,7 +127,7 @@ package final class NodeConnection: Sendable {
             version: .http1_1, method: HTTPMethod(rawValue: request.method.rawValue), uri: request.path)
         head.headers.add(name: "Host", value: target.address)
         if let route { head.headers.add(name: "Vik-Route", value: route) }
-        if let token { head.headers.add(name: "Authorization", value: "Bearer \(token.value)") }
+        if let token = dialer.token { head.headers.add(name: "Authorization", value: "Bearer \(token.value)") }
         for (name, value) in request.fields { head.headers.add(name: name, value: value) }
         if let body = request.body {
             head.headers.add(name: "Content-Type", value: "application/json")
@@ -134,8 +138,9 @@ package final class NodeConnection: Sendable {
             if let body = request.body { channel.write(HTTPClientRequestPart.body(.byteBuffer(body)), promise: nil) }
             channel.writeAndFlush(HTTPClientRequestPart.end(nil), promise: nil)
         }
+        let isUpload = request.body?.readableBytes ?? 0 >= Self.minUploadBytes
         while true {
-            if case .head(let head) = try await next(limit) {
+            if case .head(let head) = try await next(limit, isUploading: isUpload) {
                 return APIResponse(status: Int(head.status.code), headers: head.headers)
             }
         }
@@ -158,24 +163,51 @@ package final class NodeConnection: Sendable {
         return body
     }
 
-    private func next(_ limit: WaitLimit) async throws(ConnectionError) -> HTTPClientResponsePart {
-        let end = limit.end
+    private func next(_ limit: WaitLimit, isUploading: Bool = false) async throws(ConnectionError)
+        -> HTTPClientResponsePart
+    {
+        var end = limit.end
+        var unsent: Int = isUploading ? .max : 0
         while true {
             // In this order, so that parts that arrive just before the connection ends are not missed.
             let failure = inbox.failure
             if let part = inbox.take() { return part }
-            if let failure { throw ConnectionError("\(target): \(failure)") }
+            if let failure {
+                if inbox.isHandshakeFailure { dialer.handshakeWarnings.warn("\(target): \(failure)", dialer.logger) }
+                throw ConnectionError("\(target): \(failure)")
+            }
             channel.read()
-            guard await inbox.wakeup.wait(until: end) else {
+            if unsent > 0 {
+                let rest = await channel.unacknowledgedBytes
+                if rest != unsent { end = limit.end }
+                unsent = rest
+            }
+            guard .now < end, !Task.isCancelled else {
                 // At once, because a node does not forward writes whose connection it finds closed.
                 close()
                 throw ConnectionError("\(target) does not answer")
             }
+            _ = await inbox.wakeup.wait(until: unsent > 0 ? min(end, .now + Self.uploadCheckInterval) : end)
         }
     }
 }
 
 extension Channel {
+    fileprivate var unacknowledgedBytes: Int {
+        get async {
+            let count = eventLoop.submit {
+                let buffered = try self.syncOptions?.getOption(.bufferedWritableBytes) ?? 0
+                let inKernel = try self.pipeline.syncOperations.withUnsafeTransportIfAvailable(
+                    of: NIOBSDSocket.Handle.self
+                ) {
+                    Platform.unacknowledgedBytes(of: $0)
+                }
+                return buffered + (inKernel ?? 0)
+            }
+            return (try? await count.get()) ?? 0
+        }
+    }
+
     /// TLS would keep the socket open for seconds while it waits for the node's close_notify, and so delay the shutdown
     /// of the event loop.
     fileprivate func closeAtOnce() {
@@ -193,6 +225,7 @@ private final class Inbox: Sendable {
         var channel: (any Channel)?
         var parts = CircularBuffer<HTTPClientResponsePart>()
         var failure: String?
+        var isHandshakeFailure: Bool = false
     }
 
     private let state = Mutex(State())
@@ -204,6 +237,7 @@ private final class Inbox: Sendable {
 
     var channel: (any Channel)? { state.withLock { $0.channel } }
     var failure: String? { state.withLock { $0.failure } }
+    var isHandshakeFailure: Bool { state.withLock { $0.isHandshakeFailure } }
 
     func take() -> HTTPClientResponsePart? { state.withLock { $0.parts.popFirst() } }
     func put(_ part: HTTPClientResponsePart) { state.withLock { $0.parts.append(part) } }
@@ -217,8 +251,12 @@ private final class Inbox: Sendable {
         }
     }
 
-    func end(_ reason: String) {
-        state.withLock { $0.failure = $0.failure ?? reason }
+    func end(_ reason: String, isHandshakeFailure: Bool = false) {
+        state.withLock { state in
+            guard state.failure == nil else { return }
+            state.failure = reason
+            state.isHandshakeFailure = isHandshakeFailure
+        }
         wakeup.signal()
     }
 
@@ -228,6 +266,7 @@ private final class Inbox: Sendable {
             error.connectionErrors.last.map { text(of: $0.error) } ?? "the name cannot be resolved"
         case let error as IOError: Platform.errorText(error.errnoCode)
         case ChannelError.connectTimeout: "timed out"
+        case NIOSSLError.uncleanShutdown: "the connection ended early"
         default: "\(error)"
         }
     }
@@ -257,7 +296,7 @@ private final class InboxHandler: ChannelInboundHandler {
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
         let tls = try? context.pipeline.syncOperations.handler(type: NIOSSLClientHandler.self)
         let explanation = HandshakeFailure.explanation(of: error, host: host, presented: tls?.peerCertificate)
-        inbox.end(explanation ?? Inbox.text(of: error))
+        inbox.end(explanation ?? Inbox.text(of: error), isHandshakeFailure: explanation != nil)
         context.channel.closeAtOnce()
     }
 

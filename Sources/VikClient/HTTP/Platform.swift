@@ -37,6 +37,16 @@ enum Platform {
         return limit > 0 ? limit : .max
     }
 
+    /// What the kernel holds for a socket's peer; 0 where that is not known.
+    static func unacknowledgedBytes(of socket: NIOBSDSocket.Handle) -> Int {
+        #if canImport(Glibc)
+            var count: Int32 = 0
+            return ioctl(socket, UInt(TIOCOUTQ), &count) == 0 ? Int(count) : 0
+        #else
+            return 0
+        #endif
+    }
+
     static var processID: Int { Int(getpid()) }
 
     static var hostName: String {

@@ -27,7 +27,6 @@ struct PlanWriter: Sendable {
     private static let keysPerTransaction: Int = 64
     /// A node may be set to accept less. A transaction that it rejects as too large is divided.
     private static let bytesPerTransaction: Int = 512 << 10
-    private static let minBytesPerSecond: Int = 128 << 10
 
     let db: VikClient
 
@@ -40,10 +39,6 @@ struct PlanWriter: Sendable {
     ///
     /// - Returns: its version; nil if one of the keys has changed.
     func writeAtomically(_ steps: [UndoStep]) async throws -> UInt64? {
-        // The timeout is for a silent cluster, and must leave time to send megabytes over a slow link.
-        let uploadTime: Duration = .seconds(steps.reduce(0) { $0 + $1.entryBytes } / Self.minBytesPerSecond)
-        var db = db.withTimeout(db.timeout + uploadTime)
-        db.attemptTimeouts.maxAttempt += uploadTime
         let result = try await db.transaction(if: steps.map { .version(of: $0.key, .equal, $0.version) }) {
             operations in
             for step in steps {

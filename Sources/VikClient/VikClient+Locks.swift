@@ -27,7 +27,7 @@ extension VikClient {
     public struct Lock: Sendable {
         /// The fencing token, which grows from each holder to the next.
         public let fence: UInt64
-        fileprivate let keeper: LeaseKeeper
+        let keeper: LeaseKeeper
 
         /// The lock cannot expire before this. Each renewal moves it forward.
         public var expiry: ContinuousClock.Instant { keeper.expiry }

@@ -10,6 +10,7 @@ let name = String(repository.split(separator: "/").last ?? "").replacing(".git",
 let libraries: [Target.Dependency] = [
     .product(name: "VikClient", package: name),
     .product(name: "Configuration", package: "swift-configuration"),
+    .product(name: "ServiceLifecycle", package: "swift-service-lifecycle"),
 ]
 
 let package = Package(
@@ -18,6 +19,7 @@ let package = Package(
     dependencies: [
         .package(url: repository, branch: "main", traits: ["Services"]),
         .package(url: "https://github.com/apple/swift-configuration.git", from: "1.4.0"),
+        .package(url: "https://github.com/swift-server/swift-service-lifecycle.git", from: "2.13.0"),
         .package(url: "https://github.com/hummingbird-project/hummingbird.git", from: "2.28.1"),
     ],
     targets: [

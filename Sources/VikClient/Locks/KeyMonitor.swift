@@ -6,6 +6,8 @@ struct KeyMonitor {
     enum Change {
         case deleted
         case updated(VikClient.Entry)
+        /// The token has lost its right to the key.
+        case forbidden
     }
 
     /// The length of one poll, in whole seconds.
@@ -74,6 +76,7 @@ struct KeyMonitor {
             let current = try? response?.decoded(EntryBody.self, answering: request).entry(key: entry.key)
             if let current, current.version != entry.version { return .updated(current) }
             await backoff.pause(notBeyond: deadline)
+            if response?.rejection?.code == "forbidden" { return .forbidden }
         }
         return nil
     }

@@ -119,6 +119,11 @@ final class LockAttempt: Sendable {
         defer { pool.holderPolls.leave() }
         var entry = VikClient.Entry(key: key, value: "", version: claim.subject.fence)
         while let change = try await KeyMonitor(client).change(of: entry) {
+            if case .forbidden = change {
+                // The reads decide when that costs the lock.
+                await pool.dialer.sleep(until: .now + Self.maxAttempt)
+                continue
+            }
             guard case .updated(let current) = change,
                 claim.subject.isHeld(version: current.version, lease: current.lease?.id)
             else {

@@ -1,4 +1,5 @@
 import Logging
+import Synchronization
 
 /// Runs a closure in one process at a time.
 public struct VikElection: Sendable {
@@ -7,6 +8,8 @@ public struct VikElection: Sendable {
         let cause: any Error
     }
 
+    private static let warningInterval: Duration = .seconds(30)
+
     fileprivate let db: VikClient
     fileprivate let name: VikBytes
     fileprivate let options: VikClient.LockOptions
@@ -14,30 +17,65 @@ public struct VikElection: Sendable {
 
     /// Competes for the lock, and again after each loss, until the closure returns or throws while it holds the lock.
     ///
-    /// Cancellation and a graceful shutdown cancel the closure, and release the lock once it has returned. The errors
-    /// are otherwise those of ``VikClient/withLock(_:options:_:)``.
+    /// Cancellation and a graceful shutdown cancel the closure, and release the lock once it has returned. A rejected
+    /// token is thrown at the start, and later logged and retried. Other errors are those of `withLock`.
     public func run() async throws {
         try await GracefulShutdown.cancelling(compete)
     }
 
     private func compete() async throws {
         let dialer = try db.pool.get().dialer
+        let metadata: Logger.Metadata = ["election": "\(name.quoted)"]
+        let hasBeenAdmitted = Atomic(false)
+        var nextWarning = Instant.now
+        var options = options
+        options.whenHeld = { holder in
+            let wasAdmitted = hasBeenAdmitted.exchange(true, ordering: .relaxed)
+            if !wasAdmitted {
+                dialer.logger?.info("standing by for \(holder.value.quoted.prefix(100))", metadata: metadata)
+            }
+            self.options.whenHeld?(holder)
+        }
         while true {
             do {
                 return try await db.withLock(name, options: options) { lock in
-                    do {
-                        try await lead(lock)
-                    } catch {
-                        throw LeaderFailure(cause: error)
-                    }
+                    hasBeenAdmitted.store(true, ordering: .relaxed)
+                    try await serveTerm(lock)
                 }
             } catch let failure as LeaderFailure {
                 throw failure.cause
             } catch let error as VikError where error.code == .lockLost {
                 try Task.checkCancellation()
-                dialer.logger?.warning("\(error.message); competing again", metadata: ["election": "\(name.quoted)"])
+                dialer.logger?.warning("\(error.message); competing again", metadata: metadata)
+            } catch let error as VikError where error.isDenial {
+                guard hasBeenAdmitted.load(ordering: .relaxed) else { throw error }
+                if nextWarning <= .now {
+                    nextWarning = .now + Self.warningInterval
+                    dialer.logger?.warning("\(error.message); retrying", metadata: metadata)
+                }
+                try await Task.sleep(for: .seconds(1))
             }
         }
+    }
+
+    private func serveTerm(_ lock: VikClient.Lock) async throws {
+        var failure: LeaderFailure?
+        do {
+            try await lead(lock)
+        } catch {
+            failure = LeaderFailure(cause: error)
+        }
+        // A fenced write can show the closure a loss that the client has yet to notice.
+        if !Task.isCancelled, (try? await isHeld(lock)) == false {
+            throw VikError(.lockLost, "the lock was lost because \(HeldKey.lossReason)", outcome: .unknown)
+        }
+        if let failure { throw failure }
+    }
+
+    private func isHeld(_ lock: VikClient.Lock) async throws -> Bool {
+        guard let entry = try await db.get(name) else { return false }
+        let held = HeldKey(key: name, fence: lock.fence, lease: lock.keeper.lease, allowsUpdates: options.allowsUpdates)
+        return held.isHeld(version: entry.version, lease: entry.lease?.id)
     }
 }
 

@@ -54,9 +54,11 @@
             return try parser.parse(await db.get(name), named: name, as: type)
         }
 
-        public func watchValue<Return: ~Copyable>(
+        public nonisolated(nonsending) func watchValue<Return: ~Copyable>(
             forKey key: AbsoluteConfigKey, type: ConfigType,
-            updatesHandler: (ConfigUpdatesAsyncSequence<Result<LookupResult, any Error>, Never>) async throws -> Return
+            updatesHandler:
+                nonisolated(nonsending) (ConfigUpdatesAsyncSequence<Result<LookupResult, any Error>, Never>)
+                async throws -> Return
         ) async throws -> Return {
             let name = parser.name(of: key)
             let last = LastValue()
@@ -66,8 +68,9 @@
             return try await updatesHandler(ConfigUpdatesAsyncSequence(results))
         }
 
-        public func watchSnapshot<Return: ~Copyable>(
-            updatesHandler: (ConfigUpdatesAsyncSequence<any ConfigSnapshot, Never>) async throws -> Return
+        public nonisolated(nonsending) func watchSnapshot<Return: ~Copyable>(
+            updatesHandler:
+                nonisolated(nonsending) (ConfigUpdatesAsyncSequence<any ConfigSnapshot, Never>) async throws -> Return
         ) async throws -> Return {
             try await updatesHandler(ConfigUpdatesAsyncSequence(mirror.snapshots().map { snapshot(of: $0) }))
         }

@@ -4,6 +4,7 @@ import contextlib
 import json
 import os
 import shutil
+import socket
 import time
 
 import pytest
@@ -284,6 +285,30 @@ def test_a_wrong_token_ends_a_new_service_and_is_logged_by_a_running_mirror(star
     eventually(lambda: client("state") == f"{key}=1")
 
 
+def test_a_swift_standby_warns_of_lost_rights_and_leads_once_they_return(guarded_node, key):
+    url, token_command = guarded_node
+    rights = f"read:{key},write:{key}"
+    tokens = [token_command("create", name + key[:8], "-allow", rights) for name in "ab"]
+    db = vikdb.Client(url, token=tokens[0], timeout=PATIENCE)
+    db.put(key, "another leader")
+    with contextlib.closing(ClientProcess(driver_command("swift"), [url], token=tokens[1])) as client:
+        client("lead", key, LONG_TTL)
+        eventually(lambda: tickets(db, key))
+        token_command("update", "b" + key[:8], "-allow", "metrics")
+        eventually(lambda: "may not" in client.log)
+        token_command("update", "b" + key[:8], "-allow", rights)
+        db.delete(key)
+        client.wait_until_holding(1)
+
+
+def test_the_swift_client_logs_a_wrong_ca_although_another_endpoint_is_down(secure_cluster):
+    with _reserve_port() as unused:
+        endpoints = [*secure_cluster.endpoints, f"https://127.0.0.1:{unused.getsockname()[1]}"]
+        settings = {"timeout": 1, "tls_ca_file": CERTIFICATES / "other-authority.pem"}
+        with contextlib.closing(ClientProcess(driver_command("swift"), endpoints, **settings)) as client:
+            eventually(lambda: client("follow", "a") == "error unavailable" and "trusted CA" in client.log)
+
+
 # Proxies
 
 
@@ -443,3 +468,16 @@ def test_a_standby_warns_of_an_expired_certificate_and_follows_its_replaced_file
 
     install(**IDENTITY)
     client.wait_until_holding(1)
+
+
+# Slow links
+
+
+@pytest.mark.real_time
+def test_a_sync_whose_upload_makes_progress_outlasts_its_timeout(cluster, key, tmp_path):
+    (tmp_path / "large").write_text("x" * 1_000_000)
+    with ConnectionBalancer(cluster, only=cluster.leader()) as balancer:
+        balancer.delay = 0.25
+        balancer.socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 1 << 16)
+        result = cli(balancer, "sync", tmp_path, key + "/", "-timeout", "1s")
+    assert result.returncode == 0, result.stderr

@@ -62,7 +62,7 @@ def wait_for_mail():
 
 
 def registered():
-    return len(vikdb("scan", "services/mailer/").splitlines())
+    return len(vikdb("scan", "-prefix", "services/mailer/").splitlines())
 
 
 def check(cluster, copies):

@@ -1,6 +1,8 @@
 import Configuration
+import Foundation
 import Hummingbird
 import Logging
+import ServiceLifecycle
 import VikClient
 
 /// A service of which any number of copies may run: `PORT=9001 swift run`. Each registers itself and serves the current
@@ -9,7 +11,16 @@ import VikClient
 enum Mailer {
     private static let logger = Logger(label: "mailer")
 
-    static func main() async throws {
+    static func main() async {
+        do {
+            try await run()
+        } catch {
+            logger.critical("\(error)")
+            exit(1)
+        }
+    }
+
+    private static func run() async throws {
         let db = try VikClient.fromEnvironment()
         let provider = try await VikProvider(db, prefix: "config/")
         let config = ConfigReader(providers: [EnvironmentVariablesProvider(), provider])
@@ -28,9 +39,10 @@ enum Mailer {
             let rate = settings.int(forKey: "mail.rate", default: 1)
             return "\(rate) per second from \(settings.string(forKey: "mail.sender", default: "nobody"))\n"
         }
-        var app = Application(router: router, configuration: .init(address: .hostname(port: port)), logger: logger)
-        app.addServices(provider, registration, election)
-        try await app.runService()
+        let app = Application(router: router, configuration: .init(address: .hostname(port: port)), logger: logger)
+        // They stop in reverse order, so the port stays open for as long as it is registered.
+        let services: [any Service] = [provider, app, registration, election]
+        try await ServiceGroup(services: services, gracefulShutdownSignals: [.sigterm, .sigint], logger: logger).run()
     }
 
     /// Counts instead of sending.
@@ -40,7 +52,7 @@ enum Mailer {
                 _ = try await db.transaction(if: [.version(of: "mailer/leader", .equal, fence)]) {
                     $0.increment("mailer/sent")
                 }
-            } catch let error as VikError where error.code == .unavailable {
+            } catch let error as VikError {
                 // An error that leaves this function would end the service.
                 logger.warning("\(error)")
             }

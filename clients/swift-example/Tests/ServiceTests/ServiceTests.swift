@@ -90,4 +90,12 @@ import VikClient
         print("1,000 changes to 100,000 keys made \(count) snapshots in \(time)")
         #expect(Double(count - 2) <= time / .milliseconds(100))
     }
+
+    @Test func leaderThatNoticesItsLossFirstCompetesAgain() async throws {
+        let election = db.election(prefix + "leader") { _ in
+            if try await db.increment(prefix + "terms") < 5 { try await db.delete(prefix + "leader") }
+        }
+        try await election.run()
+        #expect(try await db.get(prefix + "terms")?.value == "5")
+    }
 }

@@ -10,6 +10,8 @@
 extern int sync_file_range(int descriptor, __off64_t offset, __off64_t count, unsigned int flags);
 #define VIK_SYNC_FILE_RANGE_WAIT_BEFORE 1u
 #define VIK_SYNC_FILE_RANGE_WRITE 2u
+extern int fallocate(int descriptor, int mode, __off_t offset, __off_t count);
+#define VIK_FALLOC_PUNCH_HOLE_KEEP_SIZE 3
 extern ssize_t preadv2(int descriptor, const struct iovec *parts, int count, __off_t offset, int flags);
 extern int sched_getaffinity(pid_t process, size_t size, cpu_set_t *cores);
 

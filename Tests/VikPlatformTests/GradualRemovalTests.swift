@@ -17,13 +17,13 @@ import VikTestSupport
         for path in paths { try fileSystem.removeGradually(path) }
         #expect(try fileSystem.list(directory.path) == ["copy"])
         // Files are freed in order, so the others have had their turn by then.
-        try poll(for: "the file to shrink") { () throws -> Void? in size(descriptors[2]) == 1 << 20 ? () : nil }
-        #expect(descriptors.prefix(2).map(size) == [3 << 20, 3 << 20])
+        try poll(for: "the file to shrink") { () throws -> Void? in size(descriptors[2]) < 1 << 20 ? () : nil }
+        #expect(descriptors.prefix(2).allSatisfy { size($0) >= 3 << 20 })
     }
 
     private func size(_ descriptor: Int32) -> Int {
         var status = stat()
         fstat(descriptor, &status)
-        return status.st_size
+        return status.st_blocks * 512
     }
 }

@@ -21,7 +21,7 @@ package protocol FileSystem: Sendable {
     func rename(_ source: String, to target: String) throws(StorageError)
     /// Removes a file. Durable after ``syncDirectory(_:)``.
     func remove(_ path: String) throws(StorageError)
-    /// The same, but its space may return over some seconds, and anyone who opens it at that moment may see it shrink.
+    /// The same, but its space may return over some seconds, and anyone who opens it at that moment may read zeros.
     func removeGradually(_ path: String) throws(StorageError)
     func exists(_ path: String) -> Bool
     /// The canonical path of a directory, which need not exist: absolute, without links, dots or double slashes.

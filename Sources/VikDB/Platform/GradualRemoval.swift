@@ -1,3 +1,4 @@
+import CVikLinux
 import Glibc
 import NIOCore
 import Synchronization
@@ -10,8 +11,8 @@ enum GradualRemoval {
     private static let stepBytes: Int = 1 << 20
     private static let pause: TimeAmount = .milliseconds(10)
     private static let maxFiles: Int = 16
-    /// A file waits only if this many times its size is free, so a disk that is nearly full gets its space at once.
-    private static let spaceFactor: Int = 8 * maxFiles
+    /// Files wait only while this many times their size is free, so a nearly full disk gets its space at once.
+    private static let spaceFactor: Int = 8
     /// A thread works on the first for as long as there are any.
     private static let queue = Mutex<[(descriptor: Int32, size: Int)]>([])
 
@@ -26,8 +27,9 @@ enum GradualRemoval {
     private static func sizeToFree(_ descriptor: Int32) -> Int? {
         var file = stat()
         var disk = statvfs()
+        let queuedBytes = queue.withLock { $0.reduce(0) { $0 + $1.size } }
         guard fstat(descriptor, &file) == 0, file.st_nlink == 0, file.st_size > 2 * stepBytes,
-            fstatvfs(descriptor, &disk) == 0, disk.f_bavail * disk.f_frsize > spaceFactor * file.st_size
+            fstatvfs(descriptor, &disk) == 0, disk.f_bavail * disk.f_frsize > spaceFactor * (queuedBytes + file.st_size)
         else { return nil }
         return file.st_size
     }
@@ -51,8 +53,9 @@ enum GradualRemoval {
     private static func drain() {
         var next = queue.withLock { $0.first }
         while let (descriptor, size) = next {
-            for rest in stride(from: size - stepBytes, to: 0, by: -stepBytes) {
-                guard ftruncate(descriptor, rest) == 0 else { break }
+            // From the front: with a journal, each truncation would discard all that follows it again.
+            for offset in stride(from: 0, to: size, by: stepBytes) {
+                guard fallocate(descriptor, VIK_FALLOC_PUNCH_HOLE_KEEP_SIZE, offset, stepBytes) == 0 else { break }
                 sleepThread(for: pause)
             }
             Glibc.close(descriptor)

@@ -164,7 +164,7 @@ package final class LogStore: Sendable {
             while next <= extent.entries.upperBound {
                 let offset = reader.offset
                 guard case .record(let record) = try reader.next() else {
-                    // A segment that was opened just as it was removed may shrink.
+                    // A segment that was opened just as it was removed may read as zeros.
                     guard catalog.isLive(extent.position.segment) else { return entries }
                     throw .corrupt(
                         path: file.path, offset: UInt64(offset), reason: "the record of entry \(next) is damaged")

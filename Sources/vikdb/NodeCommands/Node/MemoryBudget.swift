@@ -1,7 +1,7 @@
 import CVikLinux
+import Dispatch
 import Glibc
 import Logging
-import NIOCore
 import VikNetwork
 import VikPlatform
 import VikStorage
@@ -10,7 +10,7 @@ import VikStorage
 struct MemoryBudget: Sendable {
     /// For everything but memtables and caches.
     private static let otherBytes: Int = 64 << 20
-    private static let checkInterval: TimeAmount = .seconds(1)
+    private static let checkInterval: DispatchTimeInterval = .seconds(1)
     /// Trimming locks each arena in turn, so it is repeated only after this much growth.
     private static let trimStepBytes: Int = 4 << 20
 
@@ -31,11 +31,14 @@ struct MemoryBudget: Sendable {
 
     /// glibc keeps freed pages in each of its arenas. Near the budget, this returns them to the kernel.
     func startTrimming() {
+        // When the size of blocks changes, the whole cache can move to other arenas within one interval.
+        let freed = DispatchSemaphore(value: 0)
+        BlockBuffers.shared.onFree { freed.signal() }
         _ = DetachedThread.run {
             nameThread("memory")
             var lowest = 0
             while true {
-                sleepThread(for: Self.checkInterval)
+                _ = freed.wait(timeout: .now() + Self.checkInterval)
                 guard let used = Self.anonymousBytes else { continue }
                 lowest = min(lowest, used)
                 guard used > bytes - Self.otherBytes / 2, used > lowest + Self.trimStepBytes else { continue }

@@ -11,12 +11,13 @@ package final class BlockBuffers: Sendable {
         var bytes: Int = 0
     }
 
-    static let shared = BlockBuffers(maxSpareBytes: 4 << 20)
+    package static let shared = BlockBuffers(maxSpareBytes: 4 << 20)
     /// With 32 sizes for each power of two, a buffer wastes at most 3 %.
     private static let classBits: Int = 5
 
     private let maxSpareBytes: Int
     private let spares = Mutex(Spares())
+    private let observer = Mutex<(@Sendable () -> Void)?>(nil)
 
     package init(maxSpareBytes: Int) {
         self.maxSpareBytes = maxSpareBytes
@@ -27,6 +28,9 @@ package final class BlockBuffers: Sendable {
     }
 
     package var spareBytes: Int { spares.withLock { $0.bytes } }
+
+    /// `observer` is called whenever spares have gone back to their arenas. It must not block.
+    package func onFree(_ observer: @escaping @Sendable () -> Void) { self.observer.withLock { $0 = observer } }
 
     /// At least `count` bytes.
     package func take(_ count: Int) -> UnsafeMutableRawBufferPointer {
@@ -50,7 +54,9 @@ package final class BlockBuffers: Sendable {
             spares.bytes += size
             return spares.bytes > maxSpareBytes ? exchange(&spares, with: Spares()) : nil
         }
-        if let excess { Self.free(excess) }
+        guard let excess else { return }
+        Self.free(excess)
+        observer.withLock { $0?() }
     }
 
     private static func sizeClass(for count: Int) -> (index: Int, size: Int) {

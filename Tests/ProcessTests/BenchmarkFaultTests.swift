@@ -97,7 +97,8 @@ extension ProcessTests {
             #expect(try run.wait() == .code(128 + signal))
             let figures = try Figures(json: run.output)
             #expect(figures.interrupted && !figures.verified && figures.runs.count >= 3 && figures.wrongGets > 0)
-            #expect(run.errors.contains(/WRONG: .* is missing\)\nNOT VERIFIED: interrupted after \d+ of 100 runs/))
+            #expect(run.errors.contains(/gets? returned .* is missing\)\n/))
+            #expect(run.errors.contains(/NOT VERIFIED: .* wrong values; interrupted after/))
         }
 
         @Test func unreachableNodeIsReportedAsUncheckedAndNotAsWrong() throws {
@@ -316,11 +317,12 @@ extension ProcessTests {
             #expect(run.output.contains(#""verified" : false"#) && run.output.contains("NOT VERIFIED"), "\(run.output)")
         }
 
-        @Test func clientsLeaveASilentNodeBeforeTheFullTimeout() throws {
+        @Test(.tags(.realTime)) func clientsLeaveASilentNodeBeforeTheFullTimeout() throws {
             let node = try SingleNode()
             let shell = CommandShell(node)
             defer { extendLifetime((node, shell)) }
-            let run = try shell.start("run", Self.benchmark + "--rate 50 --duration 1h --timeout 1s --clients 1")
+            let flags = "--warmup 0 --json - --rate 50 --duration 1h --timeout 1s --clients 1"
+            let run = try shell.start("run", "exec vikbench --target $VIKDB_ENDPOINTS,$VIKDB_ENDPOINTS " + flags)
             try waitForKeys(2, shell)
             node.process.signal(SIGSTOP)
             #expect(try run.wait() == .code(1))

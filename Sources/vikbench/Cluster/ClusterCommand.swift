@@ -26,7 +26,7 @@ struct ClusterCommand: ParsableCommand {
             --timeout, and its latency includes all attempts. The benchmark stops if nothing succeeds in that time, or \
             at an error that will not pass, such as a full disk. Then, and after a signal, it reports its runs so \
             far as not verified. A first signal during a run ends its load, and the keys are still read back. Clients \
-            leave a node that has responded to none of them for 2.5 s.
+            leave a node that has responded to none of them for 2.5 s, if there is another.
 
             With --reads, each client reads keys that it has written, half the time the latest one, at the node that \
             takes the puts. Figures per commit then include the cost of the gets.
@@ -201,7 +201,7 @@ struct ClusterCommand: ParsableCommand {
             let plan = try ClusterPlan(self)
             return (plan, try ReportOutput(self, plan))
         } catch {
-            if !(error is ValidationError) { OutdatedReports(self).replace(with: "\(error)") }
+            OutdatedReports(self).replace(with: "\(error)")
             throw error
         }
     }
@@ -209,7 +209,7 @@ struct ClusterCommand: ParsableCommand {
     private static func reportInterruption(_ results: PartialReport, to output: ReportOutput) {
         guard var report = results.take() else { return }
         report.ending = .interrupted
-        if report.series.isEmpty { printNotice("interrupted before anything was measured, so there is no report") }
+        if report.series.isEmpty { printNotice("\(report.problem ?? "interrupted"), so there is no report") }
         do {
             try output.write(report)
         } catch {

@@ -22,17 +22,20 @@ extension Report {
 
     /// Why the benchmark is not verified; nil if it is.
     var problem: String? {
+        let hasWrongValues = wrongValues.count > 0 || readBacks.contains { $0.wrongValues.count > 0 }
+        let faults = [hasWrongValues ? "the cluster returned wrong values" : nil, earlyEnd].compactMap(\.self)
+        guard faults.isEmpty else { return faults.joined(separator: "; ") }
+        let unchecked = readBacks.count { !$0.isRight }
+        return unchecked == 0 ? nil : "\(unchecked) of \(counted(plan.nodes, "node")) could not be checked"
+    }
+
+    private var earlyEnd: String? {
         let finished = "\(runs.count { $0.stopReason == nil }) of \(counted(plan.runs * plan.clients.count, "run"))"
         switch ending {
         case .interrupted: return "interrupted after \(finished)"
         case .failed(let reason): return runs.isEmpty ? reason : "stopped after \(finished): \(reason)"
-        case .completed: break
+        case .completed: return nil
         }
-        if wrongValues.count > 0 || readBacks.contains(where: { $0.wrongValues.count > 0 }) {
-            return "the cluster returned wrong values"
-        }
-        let unchecked = readBacks.count { !$0.isRight }
-        return unchecked == 0 ? nil : "\(unchecked) of \(counted(plan.nodes, "node")) could not be checked"
     }
 
     private var verdict: String {

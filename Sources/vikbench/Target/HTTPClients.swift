@@ -34,7 +34,7 @@ final class HTTPClients: SystemUnderTest {
         var wasRerouted: Bool = false
         var started = NIODeadline.now()
         var connection: TargetConnection?
-        /// How long its node may respond to nobody. It doubles after each timeout, in case all nodes are that slow.
+        /// How long its node may respond to nobody. It grows after a timeout or slow response, since all may be slow.
         var maxSilence: TimeAmount = HTTPClients.firstSilence
     }
 
@@ -127,7 +127,7 @@ final class HTTPClients: SystemUnderTest {
     private func connect(_ client: Int, to target: APITarget) {
         let trust = target.isSecure ? trust : nil
         ClientBootstrap(group: eventLoop)
-            .connectTimeout(clients[client].maxSilence)
+            .connectTimeout(targets.count == 1 ? Self.answerTimeout : clients[client].maxSilence)
             .channelOption(.tcpOption(.tcp_nodelay), value: 1)
             .channelOption(KernelTimeout.option, value: KernelTimeout.postponed)
             .channelInitializer { channel in
@@ -162,7 +162,8 @@ final class HTTPClients: SystemUnderTest {
             clients[client].connection = nil
             fail(client, .unknown, cause: cause, at: connection.target)
         case .response(let response):
-            clients[client].maxSilence = Self.firstSilence
+            let latency = connection.lastResponse - clients[client].started
+            clients[client].maxSilence = min(max(Self.firstSilence, latency * 3), Self.answerTimeout)
             guard let operation = clients[client].operation else { return }
             if case .put = operation, response.status != .ok, !clients[client].wasRerouted, reroute(after: response) {
                 clients[client].wasRerouted = true
@@ -240,7 +241,8 @@ final class HTTPClients: SystemUnderTest {
         let busy = targets.filter { target in recent.contains { $0.target == target } }
         for client in late {
             guard let connection = client.connection else { continue }
-            let limit = busy.contains(connection.target) ? Self.answerTimeout : client.maxSilence
+            let staysThere = targets.count == 1 || busy.contains(connection.target)
+            let limit = staysThere ? Self.answerTimeout : client.maxSilence
             if client.started + limit < now { connection.timeOut(after: limit) }
         }
     }

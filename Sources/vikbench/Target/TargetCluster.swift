@@ -60,7 +60,7 @@ struct TargetCluster: Sendable {
         }
         let silent = survey.responses.filter { (try? $0.result.get()) == nil }.map(\.endpoint.address)
         let cause = silent.isEmpty ? "see vikdb status" : "no response from \(silent.joined(separator: ", "))"
-        return "the cluster has no leader, which needs a majority of its nodes: \(cause) (\(failure))"
+        return "the cluster has no leader, which needs a majority of its nodes: \(cause)"
     }
 
     private func survey() throws -> ClusterSurvey {
@@ -78,7 +78,7 @@ struct TargetCluster: Sendable {
 
     /// Why a node cannot be reached; nil if it responds, even with an error that may pass.
     func obstacle(at node: Int) -> String? {
-        probe([targets[node]]).flatMap { $0.origin == .node ? nil : $0.message }
+        probe([targets[node]]).flatMap { $0.origin == .node ? nil : explained($0.message) }
     }
 
     private func probe(_ targets: [APITarget]) -> VikError? {

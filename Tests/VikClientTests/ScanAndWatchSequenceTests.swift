@@ -75,6 +75,13 @@ import VikTestSupport
         #expect(node.targets.map { $0.contains("progress=") } == [true, false])
     }
 
+    @Test(.timeLimit(.minutes(1))) func watchThatNeverSendsALineFailsAtTheTimeout() async throws {
+        let node = try PlayedNode { _, _ in .text(.ok, "maintenance") }
+        let db = VikClient([node.url], timeout: .milliseconds(300))
+        let error = await #expect(throws: VikError.self) { try await db.mirror(prefix: "a") }
+        #expect(error?.code == .unavailable)
+    }
+
     @Test func aRunningWatchOutlastsAProxysErrors() async throws {
         let node = try PlayedNode { _, number in
             number == 1 ? .text(.notFound, "<html>") : .text(.ok, #"{"type":"progress","id":\#(number)}"# + "\n")

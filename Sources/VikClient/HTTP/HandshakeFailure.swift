@@ -1,6 +1,4 @@
-import Logging
 import NIOSSL
-import Synchronization
 
 /// Explains the errors of swift-nio-ssl in terms of the parameters of ``VikClient/TLS``.
 enum HandshakeFailure {
@@ -30,21 +28,5 @@ enum HandshakeFailure {
         guard !hosts.isEmpty else { return "no host" }
         let rest = hosts.count - maxListedHosts
         return hosts.prefix(maxListedHosts).joined(separator: ", ") + (rest > 0 ? " and \(rest) more" : "")
-    }
-}
-
-/// Logs failed handshakes by themselves. They need a person, and a retry would hide them behind another node's error.
-final class HandshakeWarnings: Sendable {
-    private static let minInterval: Duration = .seconds(60)
-
-    private let nextWarning = Mutex(Instant.now)
-
-    func warn(_ sentence: String, _ logger: Logger?) {
-        let isDue = nextWarning.withLock { next in
-            guard next <= .now else { return false }
-            next = .now + Self.minInterval
-            return true
-        }
-        if isDue { logger?.warning("\(sentence)") }
     }
 }

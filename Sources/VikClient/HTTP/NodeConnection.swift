@@ -39,7 +39,8 @@ struct Dialer: Sendable {
     let token: SharedToken?
     let resolver: HostResolver
     var logger: Logger?
-    let handshakeWarnings = HandshakeWarnings()
+    /// A retry would hide a failed handshake behind another node's error, so it is logged by itself.
+    let handshakeWarning = RepeatedWarning()
 }
 
 /// One HTTP connection to a node, for one task at a time. It closes when the last reference goes, and must not be
@@ -173,7 +174,9 @@ package final class NodeConnection: Sendable {
             let failure = inbox.failure
             if let part = inbox.take() { return part }
             if let failure {
-                if inbox.isHandshakeFailure { dialer.handshakeWarnings.warn("\(target): \(failure)", dialer.logger) }
+                if inbox.isHandshakeFailure, dialer.handshakeWarning.isDue() {
+                    dialer.logger?.warning("\(target): \(failure)")
+                }
                 throw ConnectionError("\(target): \(failure)")
             }
             channel.read()

@@ -20,7 +20,6 @@ final class LockAttempt: Sendable {
     let deadline: Instant?
     private let isStarted = Atomic(false)
     private let hasReportedHolder = Atomic(false)
-    private let hasReportedError = Atomic(false)
 
     init(_ client: VikClient, _ key: VikBytes, _ options: VikClient.LockOptions) throws(VikError) {
         _ = try VikClient.path(of: key)
@@ -60,8 +59,12 @@ final class LockAttempt: Sendable {
             do {
                 let keepsOrder = !skipsQueue && !isLate
                 if keepsOrder, let ahead = try await queue.waitersAhead() {
+                    let hasJustJoined = try await queue.join()
+                    // Without a ticket, only a write to the lock shows whether this client may ever take it.
+                    guard queue.isUsable else { continue }
                     await reportHolder()
-                    try await queue.wait(behind: ahead, until: deadline)
+                    // Others may have joined in between.
+                    if !hasJustJoined { try await queue.wait(behind: ahead, until: deadline) }
                     expectsHolder = true
                     continue
                 }
@@ -93,10 +96,10 @@ final class LockAttempt: Sendable {
         whenHeld(holder)
     }
 
-    /// Logs the first error that prolongs the wait. An outage is logged once for the whole client.
+    /// Logs an error that prolongs the wait. An outage is logged once for the whole client.
     func report(_ error: VikError) {
         guard error.code != .unavailable else { return pool.notice.noteFailure(error, since: nil, pool.dialer.logger) }
-        guard !hasReportedError.exchange(true, ordering: .relaxed) else { return }
+        guard pool.lockWarning.isDue() else { return }
         pool.dialer.logger?.warning("still waiting for the lock after an error: \(error.message)")
     }
 

@@ -32,7 +32,7 @@ struct LockQueue: Sendable {
     private let lease: VikClient.Lease
     private let prefix: VikBytes
     /// The lock also works without a queue.
-    private var isUsable = true
+    private(set) var isUsable = true
 
     init(_ client: VikClient, lock: VikBytes, value: VikBytes, lease: VikClient.Lease) {
         self.client = client
@@ -112,9 +112,7 @@ struct LockQueue: Sendable {
     }
 
     /// Returns when the nearest waiter has left, at the deadline, or on cancellation.
-    mutating func wait(behind ahead: Ahead, until deadline: Instant?) async throws {
-        // Others may have joined in between.
-        guard try await !join(), isUsable else { return }
+    func wait(behind ahead: Ahead, until deadline: Instant?) async throws {
         await withTaskGroup { [self] group in
             group.addTask { try? await KeyMonitor(client).waitForChange(of: ahead.nearest, until: deadline) }
             group.addTask {

@@ -57,6 +57,7 @@ final class RouterPool: Sendable {
     let backgroundDialer: Dialer
     let executor: EventLoopTaskExecutor
     let notice: WaitingNotice
+    let lockWarning = RepeatedWarning()
     let facts = ClusterFacts()
     /// Each place is for one key, whose long polls take up to two connections.
     let holderPolls: Turnstile
@@ -190,7 +191,8 @@ final class RouterPool: Sendable {
             if !Task.isCancelled { notice?.noteFailure($0, since: start, logger) }
         }
         facts.note(response)
-        if !response.isTemporaryFailure { notice?.noteSuccess(logger) }
+        let isFromNode = response.status < 400 || response.rejection != nil
+        if isFromNode, !response.isTemporaryFailure { notice?.noteSuccess(logger) }
         return response
     }
 }

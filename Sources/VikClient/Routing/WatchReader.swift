@@ -222,11 +222,22 @@ struct WatchReader: Sendable {
 
     private mutating func open(_ path: String, _ limit: WaitLimit) async throws(StreamFailure) {
         let route = ProxyRoute.label(turn: turn, endpointCount: endpoints.count)
-        connection = try await dialer.openStream(
+        let stream = try await dialer.openStream(
             path, at: endpoints[current], route: route, connectLimit: limit, responseLimit: limit)
+        received = try await firstLines(of: stream, limit)
+        connection = stream
         hasBegun = true
         notice.noteSuccess(dialer.logger)
-        received = ByteBuffer()
         searched = 0
+    }
+
+    /// A node sends a line with its status, so a status alone does not show that the watch works.
+    private func firstLines(of stream: NodeConnection, _ limit: WaitLimit) async throws(StreamFailure) -> ByteBuffer {
+        var text = ByteBuffer()
+        while text.readableBytes <= NodeConnection.maxBodyBytes, let piece = try? await stream.nextPiece(limit) {
+            text.writeImmutableBuffer(piece)
+            if piece.readableBytesView.contains(UInt8(ascii: "\n")) { return text }
+        }
+        throw .noResponse(ConnectionError("\(stream.target) sent no line of the watch: a proxy must not buffer it"))
     }
 }

@@ -8,8 +8,6 @@ public struct VikElection: Sendable {
         let cause: any Error
     }
 
-    private static let warningInterval: Duration = .seconds(30)
-
     fileprivate let db: VikClient
     fileprivate let name: VikBytes
     fileprivate let options: VikClient.LockOptions
@@ -27,7 +25,7 @@ public struct VikElection: Sendable {
         let dialer = try db.pool.get().dialer
         let metadata: Logger.Metadata = ["election": "\(name.quoted)"]
         let hasBeenAdmitted = Atomic(false)
-        var nextWarning = Instant.now
+        let denialWarning = RepeatedWarning()
         var options = options
         options.whenHeld = { holder in
             let wasAdmitted = hasBeenAdmitted.exchange(true, ordering: .relaxed)
@@ -43,14 +41,16 @@ public struct VikElection: Sendable {
                     try await serveTerm(lock)
                 }
             } catch let failure as LeaderFailure {
-                throw failure.cause
+                guard Task.isCancelled, !(failure.cause is CancellationError) else { throw failure.cause }
+                // Many libraries have an error of their own for that.
+                dialer.logger?.notice("the cancelled leader threw: \(failure.cause)", metadata: metadata)
+                throw CancellationError()
             } catch let error as VikError where error.code == .lockLost {
                 try Task.checkCancellation()
                 dialer.logger?.warning("\(error.message); competing again", metadata: metadata)
             } catch let error as VikError where error.isDenial {
                 guard hasBeenAdmitted.load(ordering: .relaxed) else { throw error }
-                if nextWarning <= .now {
-                    nextWarning = .now + Self.warningInterval
+                if denialWarning.isDue() {
                     dialer.logger?.warning("\(error.message); retrying", metadata: metadata)
                 }
                 try await Task.sleep(for: .seconds(1))

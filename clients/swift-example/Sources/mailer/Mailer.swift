@@ -5,7 +5,7 @@ import Logging
 import ServiceLifecycle
 import VikClient
 
-/// A service of which any number of copies may run: `PORT=9001 swift run`. Each registers itself and serves the current
+/// A service with several copies on one machine: `PORT=9001 swift run`. Each registers itself and serves the current
 /// settings, and one of them sends the mail.
 @main
 enum Mailer {

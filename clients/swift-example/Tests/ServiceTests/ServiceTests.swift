@@ -59,7 +59,10 @@ import VikClient
 
     @Test func gracefulShutdownReleasesTheKeysAndReturns() async throws {
         let mirror = try await db.mirror(prefix: prefix)
-        let election = db.election(prefix + "leader") { _ in try await Task.sleep(for: .seconds(1_000)) }
+        let election = db.election(prefix + "leader") { _ in
+            try? await Task.sleep(for: .seconds(1_000))
+            throw VikError(.unavailable, "not a CancellationError")
+        }
         let services: [any Service] = [mirror, db.registration(prefix + "me", ""), election, election]
         let group = ServiceGroup(services: services, logger: Logger(label: "test"))
         let running = Task { try await group.run() }

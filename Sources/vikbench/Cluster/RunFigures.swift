@@ -48,6 +48,7 @@ struct RunFigures: Sendable, Codable {
     var wrongValues = WrongValues()
     /// Why the run ended early.
     var stopReason: String?
+    var isInterrupted: Bool = false
     /// Used only for charts.
     var curve = LatencyCurve()
     var timeline = Timeline()

@@ -11,6 +11,7 @@ final class Session {
     /// The load started by ``putUntilStopped(clients:rate:)``.
     private var endless: Load?
     private weak var running: ClientLoop<Load>?
+    private var interruption: ClockReading?
 
     init(_ plan: ClusterPlan, _ workload: Workload, system: any SystemUnderTest, eventLoop: any EventLoop) {
         self.plan = plan
@@ -34,6 +35,7 @@ final class Session {
 
     /// Ends the current run once its attempts in progress are done.
     func interrupt() {
+        interruption = ClockReading()
         running?.stop(because: "interrupted")
     }
 
@@ -83,7 +85,7 @@ final class Session {
         running = loop
         system.findLeader()
         let start = ClockReading()
-        return loop.run().assumeIsolated().map {
+        return loop.run().assumeIsolated().map { [self] in
             var elapsed = start.elapsed(until: ClockReading())
             if let rate {
                 // The last operation has its whole interval too, or three in 2 s would exceed a rate of 1.
@@ -94,6 +96,12 @@ final class Session {
             figures.wrongValues = load.wrongValues
             figures.abandoned = loop.record.abandoned + load.dropped
             figures.stopReason = loop.stopReason
+            figures.isInterrupted = interruption != nil
+            if let rate, let interruption {
+                let due = min(
+                    Int(start.elapsed(until: interruption).wallTime.inSeconds * Double(rate)), load.total ?? .max)
+                figures.abandoned = max(loop.record.abandoned, due - loop.record.successes)
+            }
             return figures
         }.nonisolated()
     }

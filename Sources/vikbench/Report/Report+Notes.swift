@@ -64,7 +64,8 @@ extension Report {
     }
 
     private var rateWarning: String? {
-        let slowest = runs.filter { $0.stopReason == nil }.min { $0.operationsPerSecond < $1.operationsPerSecond }
+        let unbroken = runs.filter { $0.stopReason == nil || $0.isInterrupted }
+        let slowest = unbroken.min { $0.operationsPerSecond < $1.operationsPerSecond }
         return slowest.flatMap(plan.shortfall).map { "warning: \(runs.count == 1 ? "the" : "the slowest") run \($0)" }
     }
 

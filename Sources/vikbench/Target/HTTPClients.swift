@@ -22,6 +22,7 @@ final class HTTPClients: SystemUnderTest {
     private var hasAcknowledgement: Bool = false
     /// Whether followers are asked to forward puts, because the leader cannot be used directly.
     private var forwards: Bool = false
+    private var silence = SilenceLimit()
     private var awaited: AwaitedAcknowledgement?
 
     private struct AwaitedAcknowledgement {
@@ -34,14 +35,9 @@ final class HTTPClients: SystemUnderTest {
         var wasRerouted: Bool = false
         var started = NIODeadline.now()
         var connection: TargetConnection?
-        /// How long its node may respond to nobody. It grows after a timeout or slow response, since all may be slow.
-        var maxSilence: TimeAmount = HTTPClients.firstSilence
+        var maxSilence: TimeAmount = .zero
     }
 
-    /// Well above the 5 seconds within which a node responds to any request.
-    private static let answerTimeout = TimeAmount.seconds(15)
-    /// As long as the first attempt of a `VikClient`.
-    private static let firstSilence: TimeAmount = .milliseconds(2_500)
     private static let sweepInterval: TimeAmount = .milliseconds(100)
     private static let takeoverTimeout = TimeAmount.seconds(60)
 
@@ -63,6 +59,7 @@ final class HTTPClients: SystemUnderTest {
         clients[client].operation = operation
         clients[client].wasRerouted = false
         clients[client].started = .now()
+        clients[client].maxSilence = targets.count == 1 ? SilenceLimit.longest : silence.time
         send(client)
     }
 
@@ -127,7 +124,7 @@ final class HTTPClients: SystemUnderTest {
     private func connect(_ client: Int, to target: APITarget) {
         let trust = target.isSecure ? trust : nil
         ClientBootstrap(group: eventLoop)
-            .connectTimeout(targets.count == 1 ? Self.answerTimeout : clients[client].maxSilence)
+            .connectTimeout(clients[client].maxSilence)
             .channelOption(.tcpOption(.tcp_nodelay), value: 1)
             .channelOption(KernelTimeout.option, value: KernelTimeout.postponed)
             .channelInitializer { channel in
@@ -162,8 +159,6 @@ final class HTTPClients: SystemUnderTest {
             clients[client].connection = nil
             fail(client, .unknown, cause: cause, at: connection.target)
         case .response(let response):
-            let latency = connection.lastResponse - clients[client].started
-            clients[client].maxSilence = min(max(Self.firstSilence, latency * 3), Self.answerTimeout)
             guard let operation = clients[client].operation else { return }
             if case .put = operation, response.status != .ok, !clients[client].wasRerouted, reroute(after: response) {
                 clients[client].wasRerouted = true
@@ -171,7 +166,9 @@ final class HTTPClients: SystemUnderTest {
             } else {
                 let outcome = response.outcome(of: operation)
                 switch outcome {
-                case .acknowledged: noteAcknowledgement(by: connection.target)
+                case .acknowledged:
+                    silence.noteAcknowledgement(after: connection.lastResponse - clients[client].started)
+                    noteAcknowledgement(by: connection.target)
                 case .value: break
                 case .failed: noteFailure(at: connection.target)
                 }
@@ -208,12 +205,11 @@ final class HTTPClients: SystemUnderTest {
     private func fail(_ client: Int, _ kind: AttemptFailure.Kind, cause: String, at target: APITarget) {
         guard clients[client].operation != nil else { return }
         noteFailure(at: target)
-        let silence = clients[client].maxSilence
-        if .now() >= clients[client].started + silence {
-            clients[client].maxSilence = min(silence * 2, Self.answerTimeout)
-        }
+        let isTimeout = .now() >= clients[client].started + clients[client].maxSilence
+        if isTimeout { silence.noteTimeout(after: clients[client].maxSilence) }
+        let mayBeSlow = isTimeout && kind == .unknown
         let reason = "\(target): \(cause)"
-        if clients[client].wasRerouted, !hasAcknowledgement {
+        if clients[client].wasRerouted, !hasAcknowledgement, !mayBeSlow {
             forwardPuts(because: "the leader cannot be reached at \(reason)")
         }
         complete(client, .failed(AttemptFailure(kind, cause: cause, reason: reason)))
@@ -237,12 +233,11 @@ final class HTTPClients: SystemUnderTest {
         let now = NIODeadline.now()
         let late = clients.filter { $0.operation != nil && $0.started + $0.maxSilence < now }
         guard !late.isEmpty else { return }
-        let recent = clients.compactMap(\.connection).filter { $0.lastResponse + Self.firstSilence > now }
+        let recent = clients.compactMap(\.connection).filter { $0.lastResponse + SilenceLimit.shortest > now }
         let busy = targets.filter { target in recent.contains { $0.target == target } }
         for client in late {
             guard let connection = client.connection else { continue }
-            let staysThere = targets.count == 1 || busy.contains(connection.target)
-            let limit = staysThere ? Self.answerTimeout : client.maxSilence
+            let limit = busy.contains(connection.target) ? SilenceLimit.longest : client.maxSilence
             if client.started + limit < now { connection.timeOut(after: limit) }
         }
     }

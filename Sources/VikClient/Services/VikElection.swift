@@ -42,7 +42,7 @@ public struct VikElection: Sendable {
                 }
             } catch let failure as LeaderFailure {
                 guard Task.isCancelled, !(failure.cause is CancellationError) else { throw failure.cause }
-                // Many libraries have an error of their own for that.
+                // Many libraries report a cancellation with an error of their own.
                 dialer.logger?.notice("the cancelled leader threw: \(failure.cause)", metadata: metadata)
                 throw CancellationError()
             } catch let error as VikError where error.code == .lockLost {

@@ -13,7 +13,7 @@ enum GradualRemoval {
     private static let maxFiles: Int = 16
     /// Files wait only while this many times their size is free, so a nearly full disk gets its space at once.
     private static let spaceFactor: Int = 8
-    /// A thread works on the first for as long as there are any.
+    /// One thread runs while this is not empty. A file stays in it until all its space is free.
     private static let queue = Mutex<[(descriptor: Int32, size: Int)]>([])
 
     /// Takes over the descriptor of a file that has been unlinked. One that has another name or reader is left whole.
@@ -34,8 +34,10 @@ enum GradualRemoval {
         return file.st_size
     }
 
-    /// The kernel grants a write lease only then. The signal for a broken one would be fatal by default.
+    /// The kernel grants a write lease only if nobody else has the file open. It would announce a later open with
+    /// SIGIO, which is fatal, so SIGURG takes its place.
     private static func isOnlyUser(_ descriptor: Int32) -> Bool {
+        // F_SETSIG and F_SETLEASE, which glibc defines only under _GNU_SOURCE.
         let (setSignal, setLease): (Int32, Int32) = (10, 1_024)
         guard fcntl(descriptor, setSignal, SIGURG) == 0, fcntl(descriptor, setLease, F_WRLCK) == 0 else { return false }
         return fcntl(descriptor, setLease, F_UNLCK) == 0

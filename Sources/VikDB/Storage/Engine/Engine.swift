@@ -52,6 +52,7 @@ package final class Engine: Sendable {
 
     package let options: EngineOptions
     let storage: TableStorage
+    let arenas: ArenaPool
     let writer: Mutex<Writer>
     let maintenance: Mutex<TableMaintenance>
     let published: Mutex<Published>
@@ -86,7 +87,8 @@ package final class Engine: Sendable {
         storage = maintenance.storage
         let version = maintenance.version
         let flushed = version.metadata.flushed
-        let memtable = Memtable(capacity: options.memtableMaxBytes)
+        arenas = ArenaPool(arenaBytes: options.memtableMaxBytes, maxArenas: 1 + options.maxSealedMemtables)
+        let memtable = Memtable(capacity: options.memtableMaxBytes, pool: arenas)
         writer = Mutex(
             Writer(
                 memtable: memtable, applied: flushed, sealedIndex: flushed.index,
@@ -177,7 +179,7 @@ package final class Engine: Sendable {
 
     /// Queues the active memtable for flushing and replaces it with an empty one of `capacity` bytes.
     func seal(_ writer: inout Writer, capacity: Int) {
-        let memtable = Memtable(capacity: capacity)
+        let memtable = Memtable(capacity: capacity, pool: arenas)
         let full = writer.memtable
         let last = writer.applied
         writer.memtable = memtable

@@ -28,6 +28,8 @@ package final class Memtable: @unchecked Sendable {
     /// The largest size that 32-bit offsets can address.
     package static let maxCapacity = Int(UInt32.max) & ~7
 
+    private let arena: Arena
+    private let pool: ArenaPool?
     private let base: UnsafeMutableRawPointer
     var nodes: SkipListNodes { SkipListNodes(base: base) }
     /// Size of the arena in bytes.
@@ -35,7 +37,6 @@ package final class Memtable: @unchecked Sendable {
     /// The free space is between these offsets.
     private var nodesEnd: Int
     private var valuesStart: Int
-    private static let hugePageBytes = 2 << 20
     /// The state of ``randomHeight()``; any nonzero seed works.
     private var random: UInt64 = 0x9e37_79b9_7f4a_7c15
     /// The nodes that are written but not linked.
@@ -47,14 +48,12 @@ package final class Memtable: @unchecked Sendable {
     private let publishedBytes = Atomic<Int>(0)
     private let deletes = Atomic<Int>(0)
 
-    package init(capacity: Int) {
+    package init(capacity: Int, pool: ArenaPool? = nil) {
         precondition(capacity > Self.firstFree && capacity <= Self.maxCapacity, "the options bound a memtable")
         self.capacity = capacity
-        // The kernel allocates pages only as they are written. Huge pages save TLB misses, because searches jump all
-        // over the arena. If none are available, ordinary pages are used.
-        base = UnsafeMutableRawPointer.allocate(
-            byteCount: capacity, alignment: capacity < Self.hugePageBytes ? Int(getpagesize()) : Self.hugePageBytes)
-        madvise(base, capacity, MADV_HUGEPAGE)
+        self.pool = pool
+        arena = pool?.take(capacity: capacity) ?? Arena(capacity: capacity)
+        base = arena.base
         nodesEnd = Self.firstFree
         valuesStart = capacity - 1
         memset(base, 0, Self.firstFree)
@@ -64,16 +63,15 @@ package final class Memtable: @unchecked Sendable {
     }
 
     deinit {
-        // glibc may keep a freed arena in its heap, and yet not reuse it for the next aligned allocation. The last
-        // page may be shared with other data.
-        let wholePageBytes = capacity - capacity % Int(getpagesize())
-        madvise(base, wholePageBytes, MADV_DONTNEED)
-        base.deallocate()
+        if let pool { pool.giveBack(arena, usedBytes: bytes) } else { arena.deallocate() }
         last.deallocate()
     }
 
     /// Bytes of the arena in use. Safe on any thread.
     package var bytes: Int { publishedBytes.load(ordering: .relaxed) }
+
+    /// The memory that it occupies. Safe on any thread.
+    package var residentBytes: Int { arena.isReused ? capacity : bytes }
 
     /// How many keys have a tombstone as their newest version, the only one that a flush writes. Safe on any thread.
     package var tombstones: Int { deletes.load(ordering: .relaxed) }
@@ -94,8 +92,8 @@ package final class Memtable: @unchecked Sendable {
 
     /// Whether the next `room` bytes are in a page that is already in use. Faulting in a new page can be slow.
     func hasMemory(for room: Int) -> Bool {
-        hasRoom(for: room) && nodesEnd / Self.hugePageBytes == (nodesEnd + room) / Self.hugePageBytes
-            && valuesStart / Self.hugePageBytes == (valuesStart - room) / Self.hugePageBytes
+        hasRoom(for: room) && nodesEnd / Arena.hugePageBytes == (nodesEnd + room) / Arena.hugePageBytes
+            && valuesStart / Arena.hugePageBytes == (valuesStart - room) / Arena.hugePageBytes
     }
 
     // MARK: Writing

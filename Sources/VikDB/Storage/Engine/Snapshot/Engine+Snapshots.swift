@@ -50,7 +50,7 @@ extension Engine {
                 try edit(&maintenance)
                 return (maintenance.version, maintenance.status)
             }
-            let memtable = Memtable(capacity: options.memtableMaxBytes)
+            let memtable = Memtable(capacity: options.memtableMaxBytes, pool: arenas)
             let state = ReadState(active: memtable, sealed: [], version: version)
             let view = EngineView(index: position.index, state: state, gaps: KeyGaps())
             try loadRecords(from: view)

@@ -1,3 +1,4 @@
+import CVikLinux
 @preconcurrency import Glibc
 import Logging
 import NIOCore
@@ -16,12 +17,15 @@ enum ArchiverProgram {
     /// Signals this close together are one request to stop. `timeout` sends its signal twice, to the command and then
     /// to its process group.
     private static let duplicateSignalWindow: TimeAmount = .seconds(1)
+    /// glibc's initial value. Unless it is set, it rises, and each thread's arena then keeps the buffers of a backup.
+    private static let mmapThreshold: Int32 = 128 << 10
     private static let firstSignalTime: Mutex<MonotonicInstant?> = Mutex(nil)
     private static let log = ArchiverLog()
 
     static func run(from source: any ArchiveSource, to location: ArchiveLocation, options: ArchiveOptions)
         throws(CommandFailure)
     {
+        mallopt(M_MMAP_THRESHOLD, mmapThreshold)
         try location.prepareForWriting()
         if options.retention < options.backupInterval {
             ArchiverLog.write(.warning, "-keep is shorter than -full-every; note that the unit m means minutes")

@@ -101,6 +101,18 @@ extension ProcessTests {
             #expect(run.errors.contains(/NOT VERIFIED: .* wrong values; interrupted after/))
         }
 
+        @Test func signalDuringTheWarmUpReportsLostPuts() throws {
+            let node = try SingleNode()
+            let shell = CommandShell(node)
+            defer { extendLifetime((node, shell)) }
+            let run = try shell.start("run", "exec vikbench --target $VIKDB_ENDPOINTS --rate 20 --warmup 100000")
+            try waitForKeys(2, shell)
+            try shell.run("vikdb delete -prefix vikbench/")
+            run.signal(SIGINT)
+            #expect(try run.wait() == .code(130))
+            #expect(run.errors.contains("wrong values; interrupted"), "\(run.errors)")
+        }
+
         @Test func unreachableNodeIsReportedAsUncheckedAndNotAsWrong() throws {
             let node = try SingleNode()
             let shell = CommandShell(node)

@@ -23,11 +23,7 @@ final class ClientGroup<System: SystemUnderTest> {
         try? group.syncShutdownGracefully()
     }
 
-    func run(_ length: RunLength, clients: Int, label: String) throws -> RunFigures {
-        try eventLoop.flatSubmit { [session] in session.value.run(length, clients: clients, label: label) }.wait()
-    }
-
-    /// Like ``run(_:clients:label:)``, but a first signal only ends the run.
+    /// A first signal only ends the run.
     func runUntilSignal(_ length: RunLength, clients: Int, label: String) throws -> RunFigures {
         let figures = eventLoop.flatSubmit { [session] in session.value.run(length, clients: clients, label: label) }
         return try Interruption.intercepting {

@@ -71,7 +71,10 @@ struct ClusterBenchmark {
 
     /// Interleaves the runs of the different client counts, so that background noise affects them equally.
     func measure<System>(_ clients: ClientGroup<System>, counters: () -> SystemCounters?) throws {
-        for count in plan.clients where plan.warmup != .operations(0) { try warmUp(clients, count: count) }
+        for count in plan.clients where plan.warmup != .operations(0) {
+            try warmUp(clients, count: count)
+            if Interruption.interceptedSignal != nil { return }
+        }
         for run in 1...plan.runs {
             let text = plan.runs == 1 ? "\(plan.unit)s" : "run \(run) of \(plan.runs)"
             for count in plan.clients {
@@ -119,8 +122,9 @@ struct ClusterBenchmark {
 
     private func warmUp<System>(_ clients: ClientGroup<System>, count: Int) throws {
         try checkLatestPuts(clients)
-        let figures = try clients.run(plan.warmup, clients: count, label: label("warm-up", count))
+        let figures = try clients.runUntilSignal(plan.warmup, clients: count, label: label("warm-up", count))
         results.update { $0.wrongValues.add(figures.wrongValues) }
+        if Interruption.interceptedSignal != nil { return }
         if let reason = figures.stopReason { throw BenchmarkError(reason) }
         // A warm-up at a low rate does not reach every client, and the run would measure their TCP and TLS handshakes.
         if plan.rate != nil, figures.acknowledged < count { try clients.connect(clients: count) }

@@ -125,6 +125,12 @@ class Node:
             return int(re.search(r"VmHWM:\s+(\d+)", status.read())[1]) / 1024
 
 
+def settle():
+    """Waits out the previous run. Two seconds after memory is freed, a virtual machine may stall its disk."""
+    os.sync()
+    time.sleep(3)
+
+
 class Cluster:
     """A context manager that starts the nodes, and kills them and removes their files on exit."""
 

@@ -16,7 +16,7 @@ import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-from cluster import ROOT, Cluster, end_at_signals
+from cluster import ROOT, Cluster, end_at_signals, settle
 from etcd import etcd_cluster
 from peers import GOPATH, output_of, say
 from table import print_results
@@ -89,7 +89,7 @@ def stolen_seconds() -> float:
 
 def measure(options: argparse.Namespace, side: str, size: int) -> dict[str, float]:
     say(f"{side}, {size} bytes")
-    os.sync()
+    settle()
     stolen_before = stolen_seconds()
     if side == "control":
         samples = run_control(options, size)

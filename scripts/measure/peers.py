@@ -31,7 +31,7 @@ import sys
 import tempfile
 
 import load
-from cluster import ROOT, Cluster, end_at_signals
+from cluster import ROOT, Cluster, end_at_signals, settle
 from etcd import etcd_cluster
 from table import print_head, print_results, print_row
 
@@ -109,6 +109,8 @@ def take_turns(options, works, sides, measure):
     for run in range(options.runs):
         for work in works:
             for side in sides if run % 2 == 0 else reversed(sides):
+                if not options.quick:
+                    settle()
                 if sample := measure(work, side):
                     results[work][side].append(sample)
                     say(f"run {run + 1}: {work}, {side}: {sample['a second']:,.0f} per second")

@@ -15,6 +15,7 @@ extension NodeShell {
         discardLog()
         raiseLevel()
         keepHistory()
+        staggerFlushes()
         relocate()
         noteNewAddresses()
         reads.dropUnusedViews(isDiskFull: disk.isFull, isRunning: phase == .running, now: now)
@@ -32,6 +33,11 @@ extension NodeShell {
         }
         upkeep.run(saving: core.hardState, segmentLimit: disk.segmentLimit, on: lanes)
         catchingUp.needsReadIndex = isFollowingLeader
+    }
+
+    private func staggerFlushes() {
+        let percent = FlushStagger.percent(for: core.id, in: core.committedConfiguration?.configuration)
+        lanes.engine.setFlushThreshold(percent: percent)
     }
 
     /// Requests a flush if a change of access tokens is not in the tables yet.

@@ -1,5 +1,6 @@
 import Testing
 import VikStorage
+import VikStorageTestSupport
 import VikWire
 
 struct ArenaPoolTests {
@@ -35,5 +36,18 @@ struct ArenaPoolTests {
         memtable(holding: 60_000)
         #expect(memtable(holding: 100_000, capacity: 1 << 20).residentBytes / 1_000 == 100)
         #expect(!nextArenaIsReused)
+    }
+
+    @Test func viewKeepsItsValuesWhileArenasAreReused() throws {
+        let engine = try Engine.open { $0.memtableMaxBytes = Self.capacity }
+        var views: [EngineView] = []
+        for number in UInt8(1)...9 {
+            let put = Command.put(key: [1], value: [UInt8](repeating: number, count: 60_000))
+            _ = try engine.apply([Entry(index: engine.appliedIndex + 1, term: 1, kind: .command, payload: put)])
+            if number == 4 { views.append(engine.view()) }
+            try engine.flush()
+        }
+        let expected = StoredValue(bytes: [UInt8](repeating: 4, count: 60_000), version: 4)
+        #expect(try views[0].execute(.get(key: [1])) == .value(expected))
     }
 }

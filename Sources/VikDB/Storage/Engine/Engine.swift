@@ -65,6 +65,7 @@ package final class Engine: Sendable {
     let trimsEffects = Atomic<Bool>(false)
     /// How many tombstones in the active memtable make its flush worthwhile, however small it is.
     let tombstoneLimit: Atomic<Int>
+    private let flushPercent: Atomic<Int> = Atomic(100)
 
     /// Opens the engine in `directory`, or creates an empty one there.
     ///
@@ -114,7 +115,15 @@ package final class Engine: Sendable {
     package func apply(
         _ entries: [Entry], reading along: [LogIndex: TransactionReads] = [:]
     ) throws(StorageError) -> [CommandResult?] {
-        try writer.withLock { writer throws(StorageError) in try apply(entries, along, &writer) }
+        try writer.withLock { writer throws(StorageError) in
+            let results = try apply(entries, along, &writer)
+            // Inline callers need no such check, since they come here for each new page.
+            let isFlushDue =
+                writer.memtable.bytes >= flushThreshold(of: writer.memtable.capacity)
+                || writer.unsealedLogBytes >= flushThreshold(of: options.maxUnflushedLogBytes)
+            if isFlushDue { seal(&writer, capacity: options.memtableMaxBytes) }
+            return results
+        }
     }
 
     /// Like ``apply(_:reading:)``, but for entries with few operations, on a thread that must not block.
@@ -193,6 +202,11 @@ package final class Engine: Sendable {
     }
 
     // MARK: Any thread
+
+    /// Seals memtables once they reach this part of their limits.
+    package func setFlushThreshold(percent: Int) { flushPercent.store(percent, ordering: .relaxed) }
+
+    func flushThreshold(of limit: Int) -> Int { limit - limit / 100 * (100 - flushPercent.load(ordering: .relaxed)) }
 
     /// The last entry whose operations are all visible.
     package var appliedIndex: LogIndex { applied.load(ordering: .acquiring) }

@@ -30,7 +30,7 @@ package struct EngineBacklog: Sendable {
 extension Engine {
     /// Safe on any thread.
     package var backlog: EngineBacklog {
-        let memtableBytes = min(options.memtableMaxBytes, options.maxUnflushedLogBytes)
+        let memtableBytes = flushThreshold(of: min(options.memtableMaxBytes, options.maxUnflushedLogBytes))
         return published.withLock { published in
             let sealed = published.state.sealed
             let level0 = published.state.version.metadata.levels[0]

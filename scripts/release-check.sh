@@ -1,7 +1,9 @@
 #!/usr/bin/env bash
 # The checks that are too slow for .ci/run. It continues after a failure, since a run takes hours. Needs root.
 #
-# A second run on the same commit leaves out the steps that have passed. Delete .build-release to repeat them.
+#     scripts/release-check.sh [REGEX]    runs only the steps that match
+#
+# Steps that have passed are left out until the product changes. Delete .build-release to repeat them.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -20,10 +22,13 @@ test_fresh_clone() {
 }
 
 if [ -n "$(git status --porcelain)" ]; then
-    echo "The results are recorded for a commit, so commit your changes first." >&2
+    echo "The results are recorded for committed code, so commit your changes first." >&2
     exit 1
 fi
-passed=.build-release/$(git rev-parse HEAD)
+selection=${1:-.}
+# Correcting a page or one check must not cost the hours of all the others.
+product=$(git ls-files --stage Package.swift Sources clients deploy compose.yaml ':!*.md' | git hash-object --stdin)
+passed=.build-release/$product
 mkdir -p .build-release
 touch "$passed"
 status=0
@@ -31,6 +36,8 @@ status=0
 check() {
     if grep -qxF -- "$*" "$passed"; then
         echo "earlier  passed  $*" | tee -a "$work/times"
+    elif ! [[ $* =~ $selection ]]; then
+        echo "        not run  $*" >>"$work/times"
     elif step "$@"; then
         echo "$*" >>"$passed"
     else

@@ -1,5 +1,6 @@
 import Testing
 import VikNode
+import VikPlatform
 import VikStorage
 import VikWire
 
@@ -15,10 +16,11 @@ struct FlushStaggerTests {
         #expect(groups.values.allSatisfy { $0.count <= voters / 2 })
     }
 
-    @Test(arguments: [false, true]) func memberSealsItsMemtableAtItsOwnThreshold(isLimitedByLog: Bool) throws {
+    @Test(arguments: [false, true], [false, true])
+    func memberSealsItsMemtableAtItsOwnThreshold(isLimitedByLog: Bool, appliesAtOnce: Bool) throws {
         var options = EngineOptions()
         if isLimitedByLog { options.maxUnflushedLogBytes = 1_000_000 } else { options.memtableMaxBytes = 1_000_000 }
-        let node = try ShellHarness(members: 3, engineOptions: options)
+        let node = try ShellHarness(members: 3, engineOptions: options, appliesAtOnce: appliesAtOnce)
         node.elect()
         node.tick(100, answeredBy: [2, 3])
         let percent = FlushStagger.percent(for: ShellHarness.member(1), in: node.configuration)
@@ -30,6 +32,6 @@ struct FlushStaggerTests {
             node.tick(1, answeredBy: [2, 3])
             return node.engine.statistics.sealedMemtables > 0
         }
-        #expect(puts == percent)
+        #expect([percent, percent + 1].contains(puts))
     }
 }

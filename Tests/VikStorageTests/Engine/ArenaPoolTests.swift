@@ -1,4 +1,6 @@
+import NIOCore
 import Testing
+import VikPlatform
 import VikStorage
 import VikStorageTestSupport
 import VikWire
@@ -16,38 +18,40 @@ struct ArenaPoolTests {
         return memtable
     }
 
-    private var nextArenaIsReused: Bool { memtable(holding: 1).residentBytes == Self.capacity }
-
     @Test func arenaIsReusedOnlyIfItWasMostlyFull() {
         memtable(holding: 60_000)
-        #expect(nextArenaIsReused)
+        #expect(pool.hasSpare)
         memtable(holding: 30_000)
-        #expect(!nextArenaIsReused)
+        #expect(!pool.hasSpare)
     }
 
     @Test(arguments: 1...3) func spareIsKeptOnlyWithinTheBudget(inUse: Int) {
         let others = (0..<inUse).map { _ in memtable(holding: 60_000) }
         defer { extendLifetime(others) }
         memtable(holding: 60_000)
-        #expect(nextArenaIsReused == (inUse < 3))
+        #expect(pool.hasSpare == (inUse < 3))
     }
 
     @Test func oversizedMemtableNeitherTakesNorLeavesASpare() {
         memtable(holding: 60_000)
-        #expect(memtable(holding: 100_000, capacity: 1 << 20).residentBytes / 1_000 == 100)
-        #expect(!nextArenaIsReused)
+        memtable(holding: 1_000_000, capacity: 1 << 20)
+        #expect(!pool.hasSpare)
     }
 
-    @Test func viewKeepsItsValuesWhileArenasAreReused() throws {
+    @Test func viewsOfReusedArenasKeepTheirValuesAndCountOnlyThose() throws {
         let engine = try Engine.open { $0.memtableMaxBytes = Self.capacity }
         var views: [EngineView] = []
-        for number in UInt8(1)...9 {
-            let put = Command.put(key: [1], value: [UInt8](repeating: number, count: 60_000))
+        for number in UInt8(1)...15 {
+            let isPinned = number.isMultiple(of: 3)
+            let put = Command.put(key: [1], value: [UInt8](repeating: number, count: isPinned ? 5_000 : 60_000))
             _ = try engine.apply([Entry(index: engine.appliedIndex + 1, term: 1, kind: .command, payload: put)])
-            if number == 4 { views.append(engine.view()) }
+            if isPinned { views.append(engine.view()) }
             try engine.flush()
         }
-        let expected = StoredValue(bytes: [UInt8](repeating: 4, count: 60_000), version: 4)
-        #expect(try views[0].execute(.get(key: [1])) == .value(expected))
+        #expect(!engine.isShortOfMemory(because: views))
+        for view in views {
+            let bytes = [UInt8](repeating: UInt8(view.index.rawValue), count: 5_000)
+            #expect(try view.execute(.get(key: [1])) == .value(StoredValue(bytes: bytes, version: view.index)))
+        }
     }
 }

@@ -385,4 +385,14 @@ struct EngineTests {
         #expect(engine.statistics.tableCount == 0)
         #expect(try Engine.open(fileSystem).flushed == FlushedPosition(index: 1, term: 3))
     }
+
+    @Test func earlyFlushNeverStallsWrites() throws {
+        let engine = try Engine.open { $0.memtableMaxBytes = 100_000 }
+        engine.setFlushThreshold(percent: 87)
+        for size in [20_000, 95_000] {
+            let put = Command.put(key: [1], value: [UInt8](repeating: 1, count: size))
+            _ = try engine.apply([Entry(index: engine.appliedIndex + 1, term: 1, kind: .command, payload: put)])
+        }
+        #expect(engine.statistics.sealedMemtables == 1)
+    }
 }

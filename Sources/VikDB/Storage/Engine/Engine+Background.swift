@@ -173,7 +173,9 @@ extension Engine {
     private func run(_ kind: BackgroundJob.Kind, _ maintenance: inout TableMaintenance) throws(StorageError) -> Bool {
         switch kind {
         case .flush:
-            if let oldest = published.withLock({ $0.state.sealed.first }) { try maintenance.flush(oldest) }
+            guard let oldest = published.withLock({ $0.state.sealed.first }) else { break }
+            oldest.memtable.releaseUnusedPages()
+            try maintenance.flush(oldest)
         case .merge: return try maintenance.runMergeSlice()
         case .trimHistory: try maintenance.trimHistory()
         case .mergeHistory:

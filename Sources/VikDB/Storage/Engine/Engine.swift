@@ -117,11 +117,7 @@ package final class Engine: Sendable {
     ) throws(StorageError) -> [CommandResult?] {
         try writer.withLock { writer throws(StorageError) in
             let results = try apply(entries, along, &writer)
-            // Inline callers need no such check, since they come here for each new page.
-            let isFlushDue =
-                writer.memtable.bytes >= flushThreshold(of: writer.memtable.capacity)
-                || writer.unsealedLogBytes >= flushThreshold(of: options.maxUnflushedLogBytes)
-            if isFlushDue { seal(&writer, capacity: options.memtableMaxBytes) }
+            if shouldSealEarly(writer) { seal(&writer, capacity: options.memtableMaxBytes) }
             return results
         }
     }
@@ -134,7 +130,7 @@ package final class Engine: Sendable {
         let bytes = entries.reduce(0) { $0 + $1.bytes.readableBytes }
         let room = Memtable.roomNeeded(payloadBytes: bytes + operations * ValueHead.maxBytes, operations: operations)
         let results = try writer.withLockIfAvailable { writer throws(StorageError) -> [CommandResult?]? in
-            guard writer.memtable.hasMemory(for: room) else { return nil }
+            guard writer.memtable.hasMemory(for: room), !shouldSealEarly(writer) else { return nil }
             return try apply(entries, [:], &writer)
         }
         return results ?? nil
@@ -169,6 +165,13 @@ package final class Engine: Sendable {
         appliedBytes.store(writer.appliedBytes, ordering: .relaxed)
         stateMachine.finishBatch(&writer.stateMachine)
         return results
+    }
+
+    /// Never while a flush is pending, since a second sealed memtable would stall writes.
+    private func shouldSealEarly(_ writer: borrowing Writer) -> Bool {
+        let isFull = writer.memtable.bytes >= flushThreshold(of: writer.memtable.capacity)
+        let isLogLong = writer.unsealedLogBytes >= flushThreshold(of: options.maxUnflushedLogBytes)
+        return (isFull || isLogLong) && published.withLock { $0.state.sealed.isEmpty }
     }
 
     /// Seals the active memtable unless it is empty, so that the next background job flushes it.

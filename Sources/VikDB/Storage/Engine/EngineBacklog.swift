@@ -30,15 +30,15 @@ package struct EngineBacklog: Sendable {
 extension Engine {
     /// Safe on any thread.
     package var backlog: EngineBacklog {
-        let memtableBytes = flushThreshold(of: min(options.memtableMaxBytes, options.maxUnflushedLogBytes))
+        let memtableBytes = min(options.memtableMaxBytes, options.maxUnflushedLogBytes)
         return published.withLock { published in
             let sealed = published.state.sealed
             let level0 = published.state.version.metadata.levels[0]
             let activeBytes = published.state.active.bytes
             /// `left` and `capacity` are numbers of memtables. The active one has already used a part of what is left.
-            func headroom(left: Int, of capacity: Int, generation: UInt64) -> Headroom {
+            func headroom(left: Int, of capacity: Int, bytesEach: Int, generation: UInt64) -> Headroom {
                 Headroom(
-                    bytes: max(0, left * memtableBytes - activeBytes), capacity: capacity * memtableBytes,
+                    bytes: max(0, left * bytesEach - activeBytes), capacity: capacity * bytesEach,
                     generation: generation)
             }
             var backlog = EngineBacklog(
@@ -47,12 +47,14 @@ extension Engine {
             if let oldest = sealed.first {
                 let limit = options.maxSealedMemtables
                 backlog.flush = headroom(
-                    left: limit - sealed.count, of: limit - 1, generation: oldest.last.index.rawValue)
+                    left: limit - sealed.count, of: limit - 1, bytesEach: memtableBytes,
+                    generation: oldest.last.index.rawValue)
             }
             if level0.count >= options.level0MergeTables, let oldest = level0.last {
                 let limit = options.level0StallTables
                 backlog.merge = headroom(
                     left: limit - level0.count - sealed.count, of: limit - options.level0MergeTables,
+                    bytesEach: flushThreshold(of: memtableBytes),
                     generation: oldest.number)
             }
             return backlog

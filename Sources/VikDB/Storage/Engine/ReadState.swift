@@ -51,6 +51,6 @@ package final class ReadState: Sendable {
     static func memtableBytes(of states: [ReadState]) -> Int {
         var counted: Set<ObjectIdentifier> = []
         return states.flatMap { [$0.active] + $0.sealed.map(\.memtable) }
-            .reduce(0) { $0 + (counted.insert(ObjectIdentifier($1)).inserted ? $1.residentBytes : 0) }
+            .reduce(0) { $0 + (counted.insert(ObjectIdentifier($1)).inserted ? $1.bytes : 0) }
     }
 }

@@ -7,8 +7,6 @@ struct Arena: Sendable {
 
     private let address: UInt
     let capacity: Int
-    /// Whether an earlier memtable has made its pages resident.
-    private(set) var isReused: Bool = false
 
     /// The kernel allocates pages only as they are written.
     init(capacity: Int) {
@@ -21,19 +19,23 @@ struct Arena: Sendable {
 
     var base: UnsafeMutableRawPointer { UnsafeMutableRawPointer(bitPattern: address)! }
 
-    /// The last page may be shared with other data.
-    private var wholePageBytes: Int { capacity - capacity % Int(getpagesize()) }
-
     /// Until a page is written again, the kernel may take it if memory is short.
-    mutating func prepareForReuse() {
-        madvise(base, wholePageBytes, MADV_FREE)
-        isReused = true
-    }
+    func prepareForReuse() { advise(MADV_FREE, in: 0..<capacity) }
+
+    func releasePages(in range: Range<Int>) { advise(MADV_DONTNEED, in: range) }
 
     func deallocate() {
         // glibc may keep a freed arena in its heap, and yet not reuse it for the next aligned allocation.
-        madvise(base, wholePageBytes, MADV_DONTNEED)
+        releasePages(in: 0..<capacity)
         base.deallocate()
+    }
+
+    /// Leaves out partial pages, which hold other data too.
+    private func advise(_ advice: Int32, in range: Range<Int>) {
+        let pageBytes = Int(getpagesize())
+        let start = (range.lowerBound + pageBytes - 1) / pageBytes * pageBytes
+        let end = range.upperBound / pageBytes * pageBytes
+        if start < end { madvise(base + start, end - start, advice) }
     }
 }
 
@@ -63,6 +65,8 @@ package final class ArenaPool: Sendable {
         state.withLock { $0.spare?.deallocate() }
     }
 
+    package var hasSpare: Bool { state.withLock { $0.spare != nil } }
+
     func take(capacity: Int) -> Arena {
         let spare: Arena? = state.withLock { state in
             state.inUse += 1
@@ -73,10 +77,9 @@ package final class ArenaPool: Sendable {
         return Arena(capacity: capacity)
     }
 
-    /// An arena that was mostly empty is freed, since its successor will probably not need the pages either.
-    func giveBack(_ arena: Arena, usedBytes: Int) {
-        let isReusable = arena.capacity == arenaBytes && usedBytes > arenaBytes / 2
-        var arena = arena
+    /// An arena that was not filled is freed, since its successor will probably not need the pages either.
+    func giveBack(_ arena: Arena, wasFilled: Bool) {
+        let isReusable = arena.capacity == arenaBytes && wasFilled
         if isReusable { arena.prepareForReuse() }
         let excess: Arena? = state.withLock { state in
             state.inUse -= 1

@@ -63,15 +63,14 @@ package final class Memtable: @unchecked Sendable {
     }
 
     deinit {
-        if let pool { pool.giveBack(arena, usedBytes: bytes) } else { arena.deallocate() }
+        if let pool { pool.giveBack(arena, wasFilled: isMostlyFull) } else { arena.deallocate() }
         last.deallocate()
     }
 
     /// Bytes of the arena in use. Safe on any thread.
     package var bytes: Int { publishedBytes.load(ordering: .relaxed) }
 
-    /// The memory that it occupies. Safe on any thread.
-    package var residentBytes: Int { arena.isReused ? capacity : bytes }
+    private var isMostlyFull: Bool { bytes > capacity / 4 * 3 }
 
     /// How many keys have a tombstone as their newest version, the only one that a flush writes. Safe on any thread.
     package var tombstones: Int { deletes.load(ordering: .relaxed) }
@@ -94,6 +93,11 @@ package final class Memtable: @unchecked Sendable {
     func hasMemory(for room: Int) -> Bool {
         hasRoom(for: room) && nodesEnd / Arena.hugePageBytes == (nodesEnd + room) / Arena.hugePageBytes
             && valuesStart / Arena.hugePageBytes == (valuesStart - room) / Arena.hugePageBytes
+    }
+
+    /// Call it after the last write. In a reused arena, a view would otherwise pin far more memory than ``bytes``.
+    package func releaseUnusedPages() {
+        if !isMostlyFull { arena.releasePages(in: nodesEnd..<valuesStart) }
     }
 
     // MARK: Writing

@@ -2,14 +2,16 @@
 
 The node runs twice under callgrind, with many requests and with few. The second run then idles until it has lasted as
 long as the first, so the difference excludes the 10 ms ticks as well as startup and shutdown. Requests go over one
-keep-alive connection, and then over 32 in lockstep, so that the number that share a sync depends little on timing.
+keep-alive connection, and then over 32 in lockstep.
 """
 
 import base64
 import contextlib
 import http.client
 import json
+import os
 import re
+import signal
 import socket
 import subprocess
 import sys
@@ -41,12 +43,22 @@ def request(method: str, number: int) -> bytes:
     return f"{head}Content-Length: {len(PUT_BODY)}\r\nContent-Type: application/json\r\n\r\n".encode() + PUT_BODY
 
 
-def exchange(connections: list[socket.socket], method: str, first: int, count: int) -> None:
+@contextlib.contextmanager
+def suspended(process: int) -> Iterator[None]:
+    os.kill(process, signal.SIGSTOP)
+    os.waitid(os.P_PID, process, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
+    yield
+    os.kill(process, signal.SIGCONT)
+
+
+def exchange(node: int, connections: list[socket.socket], method: str, first: int, count: int) -> None:
     """Sends a request on each connection, and then reads all responses, until `count` have succeeded."""
     for start in range(first, first + count, len(connections)):
         requests = [request(method, start + offset) for offset in range(len(connections))]
-        for connection, text in zip(connections, requests, strict=True):
-            connection.sendall(text)
+        # A running node would begin with the first requests, and timing would decide how many share a round.
+        with suspended(node) if len(connections) > 1 else contextlib.nullcontext():
+            for connection, text in zip(connections, requests, strict=True):
+                connection.sendall(text)
         for connection in connections:
             response = http.client.HTTPResponse(connection)
             response.begin()
@@ -58,8 +70,8 @@ def exchange(connections: list[socket.socket], method: str, first: int, count: i
 
 
 @contextlib.contextmanager
-def running_node(program: Path, output: Path, connections: int) -> Iterator[list[socket.socket]]:
-    """Yields connections to a node with an empty store. Its profile is in `output` afterwards."""
+def running_node(program: Path, output: Path, connections: int) -> Iterator[tuple[int, list[socket.socket]]]:
+    """Yields the process id of a new node, and connections to it. Its profile is in `output` afterwards."""
     port = free_port()
     with tempfile.TemporaryDirectory() as data, open(f"{data}/stderr", "w") as log:
         node = subprocess.Popen(
@@ -79,8 +91,8 @@ def running_node(program: Path, output: Path, connections: int) -> Iterator[list
         try:
             wait_for("the node's start", is_serving, PATIENCE_SECONDS)
             with contextlib.ExitStack() as stack:
-                yield [stack.enter_context(socket.create_connection(("127.0.0.1", port), PATIENCE_SECONDS))
-                       for _ in range(connections)]
+                yield node.pid, [stack.enter_context(socket.create_connection(("127.0.0.1", port), PATIENCE_SECONDS))
+                                 for _ in range(connections)]
             node.terminate()
             if node.wait(PATIENCE_SECONDS) != 0:
                 sys.exit(f"the node exited with status {node.returncode}:\n{Path(log.name).read_text()}")
@@ -92,10 +104,10 @@ def running_node(program: Path, output: Path, connections: int) -> Iterator[list
 def run(program: Path, output: Path, operation: str, count: int, min_seconds: float = 0) -> tuple[int, float]:
     """Returns the instructions of a node's whole life, and the seconds spent on `count` operations and idling."""
     method, connection_count = OPERATIONS[operation]
-    with running_node(program, output, connection_count) as connections:
-        exchange(connections, "PUT", 0, FEWER)
+    with running_node(program, output, connection_count) as (node, connections):
+        exchange(node, connections, "PUT", 0, FEWER)
         start = time.monotonic()
-        exchange(connections, method, FEWER, count)
+        exchange(node, connections, method, FEWER, count)
         time.sleep(max(0, start + min_seconds - time.monotonic()))
         seconds = time.monotonic() - start
     total = re.search(r"^(?:totals|summary): (\d+)", output.read_text(), re.MULTILINE)

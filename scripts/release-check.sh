@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # The checks that are too slow for .ci/run. It continues after a failure, since a run takes hours. Needs root.
 #
-#     scripts/release-check.sh [REGEX]    runs only the steps that match
+#     scripts/release-check.sh [REGEX]    runs only the steps that match, and exits with 1 while others remain
 #
 # Steps that have passed are left out until the product changes. Delete .build-release to repeat them.
 set -euo pipefail
@@ -27,8 +27,8 @@ if [ -n "$(git status --porcelain)" ]; then
 fi
 selection=${1:-.}
 # Correcting a page or one check must not cost the hours of all the others.
-product=$(git ls-files --stage Package.swift Sources clients deploy compose.yaml ':!*.md' | git hash-object --stdin)
-passed=.build-release/$product
+product=(Package.swift Makefile Sources clients deploy compose.yaml scripts/{swift-build,dist,deb}.sh)
+passed=.build-release/$(git ls-files --stage "${product[@]}" | git hash-object --stdin)
 mkdir -p .build-release
 touch "$passed"
 status=0
@@ -38,6 +38,7 @@ check() {
         echo "earlier  passed  $*" | tee -a "$work/times"
     elif ! [[ $* =~ $selection ]]; then
         echo "        not run  $*" >>"$work/times"
+        status=1
     elif step "$@"; then
         echo "$*" >>"$passed"
     else

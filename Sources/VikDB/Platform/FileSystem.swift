@@ -100,8 +100,8 @@ package protocol File: AnyObject, Sendable {
     /// large file from filling the disk's queue and delaying the syncs of other files. It does not make anything
     /// durable. Errors are permanent, as for ``sync()``.
     func writeBack(_ count: Int, at offset: UInt64) throws(StorageError)
-    /// Advises the kernel to drop this file's clean pages from the page cache.
-    func forgetCopies()
+    /// Advises the kernel to drop the clean pages that lie wholly within a nonempty range from the page cache.
+    func forgetCopies(in range: Range<UInt64>)
     /// Makes the file's data durable (fdatasync). An error is permanent: the caller must stop instead of retrying
     /// (invariant 23).
     func sync() throws(StorageError)

@@ -249,9 +249,9 @@ private final class PosixFile: File {
         guard isWritten || [ENOSYS, EINVAL, EOPNOTSUPP].contains(errno) else { throw failure("write back", path) }
     }
 
-    func forgetCopies() {
+    func forgetCopies(in range: Range<UInt64>) {
         // This is only a hint, which the kernel may ignore.
-        posix_fadvise(descriptor, 0, 0, POSIX_FADV_DONTNEED)
+        posix_fadvise(descriptor, Int(range.lowerBound), range.count, POSIX_FADV_DONTNEED)
     }
 
     func sync() throws(StorageError) {

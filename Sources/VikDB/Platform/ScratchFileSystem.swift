@@ -84,6 +84,6 @@ private final class ScratchFile: File {
     func allocate(_ size: UInt64) throws(StorageError) { try file.allocate(size) }
     func truncate(to size: UInt64) throws(StorageError) { try file.truncate(to: size) }
     func writeBack(_ count: Int, at offset: UInt64) {}
-    func forgetCopies() {}
+    func forgetCopies(in range: Range<UInt64>) {}
     func sync() {}
 }

@@ -72,6 +72,6 @@ private final class CountingFile: File {
     func allocate(_ size: UInt64) throws(StorageError) { try file.allocate(size) }
     func truncate(to size: UInt64) throws(StorageError) { try file.truncate(to: size) }
     func writeBack(_ count: Int, at offset: UInt64) throws(StorageError) { try file.writeBack(count, at: offset) }
-    func forgetCopies() { file.forgetCopies() }
+    func forgetCopies(in range: Range<UInt64>) { file.forgetCopies(in: range) }
     func sync() throws(StorageError) { try file.sync() }
 }

@@ -51,6 +51,6 @@ extension ForwardingFile {
     package func writeBack(_ count: Int, at offset: UInt64) throws(StorageError) {
         try file.writeBack(count, at: offset)
     }
-    package func forgetCopies() { file.forgetCopies() }
+    package func forgetCopies(in range: Range<UInt64>) { file.forgetCopies(in: range) }
     package func sync() throws(StorageError) { try file.sync() }
 }

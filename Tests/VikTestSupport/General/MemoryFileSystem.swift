@@ -269,7 +269,7 @@ private final class MemoryFile: File {
         try call("write back") { _ throws(StorageError) in }
     }
 
-    func forgetCopies() {}
+    func forgetCopies(in range: Range<UInt64>) {}
 
     func sync() throws(StorageError) {
         try fileSystem.call("sync", path) { disk in

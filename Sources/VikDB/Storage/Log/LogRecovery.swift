@@ -45,7 +45,7 @@ enum LogRecovery {
         try makeDurable(segment.file, from: tail.lastGroup, through: tail.end)
         // Readahead has filled the page cache with large folios of zeros. Small writes into those take several times as
         // long as into pages that the writes allocate themselves.
-        segment.file.forgetCopies()
+        segment.file.forgetCopies(in: 0..<UInt64(segment.header.size))
         var writer = LogWriter(
             directory: directory, fileSystem: fileSystem, options: options, catalog: catalog, segment: segment.header,
             file: segment.file, end: tail.end, hasEndMark: tail.hasEndMark, hardState: hardState)

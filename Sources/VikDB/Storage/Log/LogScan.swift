@@ -186,7 +186,8 @@ package struct LogScan {
     ) throws(StorageError) -> (hasBytes: Bool, durable: LogPosition) {
         var hasBytes = false
         var durable = LogPosition.start
-        var offset = reader.offset
+        let recordsEnd = reader.offset
+        var offset = recordsEnd
         while offset < segment.header.size {
             let chunk = try segment.file.bytes(
                 at: UInt64(offset), count: min(Self.windowBytes, Int(segment.header.size - offset)))
@@ -210,6 +211,9 @@ package struct LogScan {
                 }
             }
             offset += UInt32(chunk.readableBytes)
+            // Freeing a whole segment's pages at once can stall a virtual machine's disk. The records must stay: after
+            // a failed sync, the page cache has their only copy.
+            segment.file.forgetCopies(in: UInt64(recordsEnd)..<UInt64(offset))
         }
         return (hasBytes, durable)
     }

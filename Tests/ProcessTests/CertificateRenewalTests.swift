@@ -22,6 +22,7 @@ extension ProcessTests {
             let run = try CommandShell().run(script)
             #expect(run.exit == .code(0))
             #expect(run.errors.contains("a NEW CA was created") == warns, "\(run.errors)")
+            #expect(warns || run.output.contains("created a new CA"))
         }
 
         @Test func renewalBesideOneAuthorityWarnsThatItUsesAnother() throws {

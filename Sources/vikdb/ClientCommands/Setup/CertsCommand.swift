@@ -131,6 +131,8 @@ struct CertsCommand: Subcommand {
                 "WARNING: \(dir) had no CA, so a NEW CA was created. Nodes and clients that trust another ca.pem will "
                     + "reject these certificates. To use an existing CA, delete the new files and run this with "
                     + (isBesideAuthority ? "-dir ." : "-dir and the directory of its ca.key"))
+        } else {
+            print("created a new CA in \(dir); to use an existing one, give its directory in -dir")
         }
         return authority
     }

@@ -126,7 +126,9 @@ import VikTestSupport
             switch step {
             case .complete:
                 ready.formUnion(clusters)
-                return clusters.count != 1
+                // These two records may rightly lack a node, or list one that was removed since.
+                let needsAllNodes = record != .withoutLastMember && record != .afterRecovery
+                return clusters.count != 1 || (needsAllNodes && nodes.contains(.down))
             case .wait(let obstacles):
                 guard case .cannotFound = obstacles.last else { return obstacles.isEmpty }
                 return record != .beforeFirstFinish || nodes.contains { $0 != .empty }

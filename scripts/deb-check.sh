@@ -102,6 +102,10 @@ expect "root:vikdb 640" stat -c "%U:%G %a" "$secret"
 inside systemd-analyze verify --man=no vikdb.service vikdb-backup.service
 inside systemd-analyze security --offline=true --threshold=20 --no-pager vikdb.service | tail -n 1
 
+step "the links of the manual's index"
+manual=$root/usr/share/doc/vikdb/docs
+grep -oP '\]\(\K[^)#]+' "$manual/README.md" | (cd "$manual" && xargs ls ../CHANGELOG.md >/dev/null)
+
 step "run"
 sed -i "s/^addr = .*/addr = $endpoint/" "$root$settings"
 start_node

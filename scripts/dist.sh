@@ -87,10 +87,11 @@ scripts/manual.py "$programs/vikdb" >"$prefix/share/man/man1/vikdb.1"
 scripts/manual.py "$programs/vikbench" storage >"$prefix/share/man/man1/vikbench.1"
 cp deploy/service/vikdb.service deploy/service/vikdb-backup.service "$prefix/lib/systemd/system/"
 cp deploy/service/sysusers.conf "$prefix/lib/sysusers.d/vikdb.conf"
-cp -r LICENSE README.md CHANGELOG.md proto-spec.md docs deploy/service/vikdb.conf "$prefix/share/doc/vikdb/"
+cp -r LICENSE {README,CHANGELOG,SECURITY,proto-spec}.md docs deploy/service/vikdb.conf "$prefix/share/doc/vikdb/"
 # The manual links to these by relative paths.
 cp --parents deploy/monitoring/{prometheus.yaml,alerts.yaml,grafana-dashboard.json} deploy/service/*.service \
-    deploy/kubernetes/* "$prefix/share/doc/vikdb/"
+    deploy/kubernetes/* clients/python/{README.md,examples/*.py} Sources/VikClient/VikClient.docc/*.md \
+    "$prefix/share/doc/vikdb/"
 print_licences >"$prefix/share/doc/vikdb/LICENSES-OF-LIBRARIES"
 
 mkdir -p dist

@@ -166,7 +166,7 @@ def print_lines(text):
 
 def escaped(text):
     """Escapes text so that roff sees no escapes or requests in it, and its dashes can be pasted into a shell."""
-    text = text.replace("\\", "\\e").replace("-", "\\-").replace('"', "\\(dq")
+    text = text.replace("\\", "\\e").replace("-", "\\-").replace('"', "\\(dq").replace("…", "...")
     text = re.sub(r"(^|\s)(?=[.'])", r"\1\\&", text)
     return "".join(letter if letter.isascii() else f"\\[u{ord(letter):04X}]" for letter in text)
 

@@ -51,12 +51,7 @@ extension ProcessTests {
             try setup.succeed("vikdb check node1/data; vikdb check node1/data/replaced-*")
 
             try setup.start("node1")
-            try setup.administer("get key")
-            try poll(for: "the advice for a lost node") {
-                let run = try setup.shell.run("vikdb setup finish prod -timeout 1s")
-                #expect(run.exit != .code(0))
-                return run.errors.contains("vikdb setup add prod NEW-HOST -replace node2") ? () : nil
-            }
+            #expect(try setup.finish().errors.contains("node2 was lost"))
             let late = Self.recover("node2", "-no-archive -lost node1,node3")
             try Self.expectRejection(late, saying: "recovered already", setup)
             for node in ["node2", "node3"] { try Self.retireAndRejoin(node, setup) }

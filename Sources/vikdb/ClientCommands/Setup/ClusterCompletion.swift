@@ -9,6 +9,7 @@ struct ClusterCompletion {
     private(set) var inventory: Inventory
     /// What the operator should know, although nothing is left to do.
     private(set) var warnings: [String] = []
+    var waitsForLostNodes: Bool = true
     private let directory: SetupDirectory
     private var access: AdminConnection
 
@@ -43,7 +44,7 @@ struct ClusterCompletion {
     private mutating func takeNextStep() async throws -> [String] {
         let survey = await ClusterSurvey.take(access.client(for: inventory.current))
         if survey.hasDenial { access.tryNextToken() }
-        let planner = SetupPlanner(inventory, survey)
+        let planner = SetupPlanner(inventory, survey, waitsForLostNodes: waitsForLostNodes)
         let serving = planner.nodesWithLeader
         var tokens: [String] = []
         if survey.leader != nil, !serving.isEmpty {

@@ -50,6 +50,8 @@ struct SetupFinishCommand: Subcommand {
     private static let pollInterval: Duration = .milliseconds(300)
     /// Obstacles that pass sooner, such as an election, are not worth a line.
     private static let patience: Duration = .seconds(2)
+    /// A lost node may have been started just before this command, or may never return.
+    private static let lostNodeWait: Duration = .seconds(15)
 
     func execute() -> Int32 {
         CommandFailure.report(as: Self.name) { () throws(CommandFailure) in
@@ -63,9 +65,12 @@ struct SetupFinishCommand: Subcommand {
         var cluster = try ClusterCompletion(directory, client: client)
         var reported: Set<String> = []
         while true {
+            cluster.waitsForLostNodes = .now - start < min(Self.lostNodeWait, timeout)
             let obstacles = try await cluster.advance()
             if obstacles.isEmpty { break }
-            if .now - start >= timeout { throw timedOut(obstacles, cluster.inventory) }
+            let isWaitingForLostNode =
+                cluster.waitsForLostNodes && cluster.inventory.wanted.contains { $0.isLost == true }
+            if .now - start >= timeout, !isWaitingForLostNode { throw timedOut(obstacles, cluster.inventory) }
             for obstacle in obstacles where .now - start >= Self.patience && reported.insert(obstacle).inserted {
                 StandardError.warn(Self.name, "waiting: \(obstacle)")
             }

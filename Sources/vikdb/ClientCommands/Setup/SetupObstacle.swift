@@ -31,10 +31,6 @@ package enum SetupObstacle: Equatable {
         switch self {
         case .unreachable(let node, let error) where error.isDenial:
             return "\(node.name) accepts neither admin.token nor root.token: \(error.message)"
-        case .unreachable(let node, let error) where node.isLost == true:
-            return "\(node.name) was lost, and does not respond: \(error.message). Start it without data, set its "
-                + "state to \"removed\" in \(inventoryFile), or run: "
-                + "vikdb setup add \(directory.name.shellQuoted) NEW-HOST -replace \(node.name)"
         case .unreachable(let node, let error) where error.origin == .noConnection:
             return "\(node.name): \(error.message). Check that its bundle is installed, that the node runs, and that "
                 + "port \(node.apiPort) is open to this machine"

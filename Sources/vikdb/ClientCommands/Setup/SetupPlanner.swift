@@ -19,11 +19,13 @@ package struct SetupPlanner {
 
     private let inventory: Inventory
     private let survey: ClusterSurvey
+    private let waitsForLostNodes: Bool
     /// By node name. Each current node has either a report or a failure.
     private var reports: [String: NodeReport] = [:]
     private var failures: [String: SetupObstacle] = [:]
 
-    package init(_ inventory: Inventory, _ survey: ClusterSurvey) {
+    package init(_ inventory: Inventory, _ survey: ClusterSurvey, waitsForLostNodes: Bool = true) {
+        self.waitsForLostNodes = waitsForLostNodes
         self.inventory = inventory
         self.survey = survey
         for node in inventory.current {
@@ -70,7 +72,7 @@ package struct SetupPlanner {
         // While a link is down, the cluster may depend on every node that runs.
         let needed: Set<String> = areLinksUp ? [] : Set(reports.keys)
         if let change = inventory.nextChange(members, waiting: waiting, keeping: needed) { return .change(change) }
-        var obstacles = inventory.wanted.compactMap { failures[$0.name] ?? obstacle(for: $0, members) }
+        var obstacles = expected.compactMap { failures[$0.name] ?? obstacle(for: $0, members) }
         obstacles += problems.map(SetupObstacle.links)
         if !problems.isEmpty, case .remove(let name)? = inventory.nextChange(members, waiting: [], keeping: []) {
             obstacles.append(.removalPostponed(name))
@@ -79,8 +81,18 @@ package struct SetupPlanner {
         return obstacles.isEmpty ? .complete(warnings: warnings(members)) : .wait(obstacles)
     }
 
+    /// A machine that was lost may never return.
+    private var expected: [Inventory.Node] {
+        inventory.wanted.filter { waitsForLostNodes || $0.isLost != true || reports[$0.name] != nil }
+    }
+
     private func warnings(_ members: [NodeReport.Member]) -> [String] {
         var warnings = survey.links.notes + survey.links.warnings
+        for node in inventory.wanted where node.isLost == true {
+            warnings.append(
+                "\(node.name) was lost, and does not respond. Run this again once it is installed or has moved its "
+                    + "store aside, or use vikdb setup add DIRECTORY NEW-HOST -replace \(node.name)")
+        }
         if members.count(where: { $0.role == "voter" }) < 3, inventory.nodes.count >= 3 {
             warnings.append("with fewer than three voters, the cluster tolerates no failure")
         }
@@ -104,7 +116,7 @@ package struct SetupPlanner {
     // MARK: Without a leader
 
     private var obstaclesToElection: [SetupObstacle] {
-        let unreachable = inventory.wanted.compactMap { failures[$0.name] }
+        let unreachable = expected.compactMap { failures[$0.name] }
         if let missing = missingMajority { return unreachable + [.noMajority(missing: missing)] }
         // The links to a node that does not respond at all are down too, which would add nothing.
         guard unreachable.isEmpty else { return unreachable }

@@ -48,6 +48,11 @@ package struct RandomID: Hashable, Sendable, CustomStringConvertible {
         self.init(high: generator.next(), low: generator.next())
     }
 
+    /// A new id whose value never affects a simulation.
+    package static func random() -> RandomID {
+        RandomID(high: .random(in: .min ... .max), low: .random(in: .min ... .max))
+    }
+
     /// Parses a ``description``.
     package init?(_ text: some StringProtocol) {
         guard text.utf8.count == 32, let high = UInt64(text.prefix(16), radix: 16),

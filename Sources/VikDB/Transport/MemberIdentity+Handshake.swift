@@ -31,12 +31,11 @@ extension MemberIdentity {
     /// The reply to a dialler from another cluster, which reveals only that the clusters differ. The real cluster id is
     /// withheld, because anyone who knows it could pose as a former member. Only a predecessor gets it, and retires.
     package func rejection(to hello: Hello, _ local: LocalHello) -> Hello {
-        var system = SystemRandomNumberGenerator()
-        let shownID = local.clusterID.succeeds(hello.clusterID) ? local.clusterID : ClusterID(using: &system)
+        let shownID = local.clusterID.succeeds(hello.clusterID) ? local.clusterID : ClusterID.random()
         let stranger = LocalHello(
             clusterID: shownID, state: .entries, level: local.level, highestLevel: local.highestLevel)
         var answer = self.answer(to: hello, stranger)
-        answer.sender.store = StoreID(using: &system)
+        answer.sender.store = StoreID.random()
         // A founder ignores the reply unless it comes from the member that it expects at this address.
         answer.sender.member = hello.peer
         return answer

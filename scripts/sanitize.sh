@@ -21,6 +21,7 @@ for sanitizer in "$@"; do
     build=.build-$sanitizer
     mkdir -p "$build"
     preload=
+    flags=(--sanitize "$sanitizer")
     if [ "$sanitizer" = thread ]; then
         preload=$PWD/$build/mutex.so
         clang -O2 -shared -fPIC -o "$preload" scripts/sanitize-mutex.c
@@ -29,11 +30,13 @@ for sanitizer in "$@"; do
         printf 'race_top:%s\n' withUnsafeThrowingContinuation Scc6resume9returning 9HistogramV7observe \
             > "$build/suppressions"
         export TSAN_OPTIONS=suppressions=$PWD/$build/suppressions
+        # The release build's line tables lack the names of these inlined functions.
+        flags+=(-Xswiftc -g)
     fi
     result="tests passed"
     exec 3> >(tee "$build/log")
     logger=$!
-    LD_PRELOAD=$preload scripts/test.sh --in-process "$build" --sanitize "$sanitizer" >&3 2>&1 3>&- &
+    LD_PRELOAD=$preload scripts/test.sh --in-process "$build" "${flags[@]}" >&3 2>&1 3>&- &
     running=$!
     exec 3>&-
     wait "$running" || result="tests failed"

@@ -167,7 +167,12 @@ class Trial:
             member.set_password(self.secrets[-1])
             member.process.send_signal(signal.SIGHUP)
         time.sleep(3 * LOOP_WAIT)
+        # Patroni 3.0 retries only once, while its other thread may clear the token, and then demotes its primary.
+        assert "Success" in self.patronictl("pause", "--wait")
         self.cluster.administer("POST", "tokens/shop/rotation/finish")
+        wait_for("the rejections", lambda: all("Invalid auth token" in member.log for member in self.members), 60)
+        time.sleep(2 * LOOP_WAIT)
+        assert "Success" in self.patronictl("resume", "--wait")
         time.sleep(TTL + 5)
         assert all("Invalid auth token: shop." in member.log for member in self.members)
 

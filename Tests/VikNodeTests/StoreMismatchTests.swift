@@ -70,6 +70,17 @@ import VikWire
         #expect(node.peers.take(to: 2) == [verdict, verdict])
     }
 
+    @Test(arguments: [false, true])
+    func sharedAPIAddressIsReportedUnlessTheOtherMemberWasRemoved(isRemoved: Bool) throws {
+        let node = try Self.leader()
+        node.acknowledge(from: 2)
+        if isRemoved { _ = node.administer(.remove(nodeName: "node2")) }
+        var hello = Self.hello(3)
+        hello.sender.apiAddress = ShellHarness.apiAddress(2)
+        node.handle(.peerConnected(hello, acknowledged: nil))
+        #expect(node.lines.contains { $0.contains("the same API address") } == !isRemoved)
+    }
+
     @Test func nodeThatHasLostAcknowledgedEntriesStops() throws {
         let node = try ShellHarness(members: 3)
         node.step(node.firstAppend, from: 2)

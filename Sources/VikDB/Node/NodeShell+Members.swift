@@ -179,7 +179,7 @@ extension NodeShell {
     // MARK: Peers
 
     func connected(_ hello: Hello, _ acknowledged: AcknowledgedLog?) {
-        if let other = members.record(hello) { events.sharesAddress(hello, with: other) }
+        if let other = members.record(hello, in: core.configuration) { events.sharesAddress(hello, with: other) }
         core.identified(
             hello.member, store: hello.store, state: hello.state, end: hello.logEnd, acknowledged: acknowledged)
         // Acknowledgements of the member's previous process may have arrived after that connection broke.

@@ -19,12 +19,14 @@ final class MemberDirectory {
 
     /// - Returns: the name of another node that announces the same API address, unless `hello` only repeats what was
     ///   known. Clients are redirected to the leader's address, and a shared one leads half of them to the wrong node.
-    func record(_ hello: Hello) -> String? {
+    func record(_ hello: Hello, in configuration: Configuration?) -> String? {
         noteVersion(hello)
         let before = hellos.updateValue(hello, forKey: hello.member)
         guard before?.apiAddress != hello.apiAddress else { return nil }
         if hello.apiAddress == own.apiAddress.authority { return own.nodeName }
-        return hellos.values.first { $0.member != hello.member && $0.apiAddress == hello.apiAddress }?.nodeName
+        // A new machine may have the address of the removed one that it replaces.
+        let current = hellos.values.filter { configuration == nil || configuration?.member($0.member) != nil }
+        return current.first { $0.member != hello.member && $0.apiAddress == hello.apiAddress }?.nodeName
     }
 
     /// Records the versions from an inbound or outbound handshake. A member may have restarted with an older build.

@@ -79,10 +79,11 @@ struct SetupFinishCommand: Subcommand {
         try directory.updateBundles(for: cluster.inventory)
         try directory.writeEnvironment(for: cluster.inventory)
         let names = cluster.inventory.members.map(\.name).joined(separator: ", ")
+        let state = cluster.inventory.members.count == 1 ? "is up" : "and all links between them are up"
         let environment = directory.path(SetupDirectory.environmentFile)
         try StandardOutput.write(
             line: """
-                The cluster is ready: \(names) and all links between them are up. To use it as its admin:
+                The cluster is ready: \(names) \(state). To use it as its admin:
 
                     . \(environment.shellQuoted)
                     vikdb status

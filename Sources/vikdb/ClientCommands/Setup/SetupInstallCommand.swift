@@ -108,7 +108,7 @@ struct SetupInstallCommand: Subcommand {
         try systemctl(["enable", "--quiet", "vikdb.service"])
         // A first start lasts until the other nodes have started too.
         try systemctl([mustFound ? "restart" : "start", "--no-block", "vikdb.service"])
-        print("The service is enabled and starting; journalctl -u vikdb shows its log.")
+        print("The service is enabled and starting; sudo journalctl -u vikdb shows its log.")
     }
 
     private func systemctl(_ arguments: [String]) throws(CommandFailure) {

@@ -201,6 +201,12 @@ extension ProcessTests {
             let load = try Self.writes(at: leader, for: 0.5)
             #expect(load.bad.isEmpty && load.good > 0)
             #expect(try Self.term(of: leader) == term)
+            // The next leader does not know what the node has acknowledged.
+            leader.kill()
+            try leader.start()
+            try leader.waitUntilReady()
+            try node.start()
+            #expect(try node.waitForExit() == .code(1))
 
             node.wipe()
             try node.start()
@@ -259,6 +265,20 @@ extension ProcessTests {
             #expect(holder.log.contains("Keep these directories"))
             try leader.waitForLine("a member holds a committed entry that this leader lacks")
             #expect(try Self.writes(at: leader, for: 0.3).bad.isEmpty)
+
+            // It stays stopped without a leader that contradicts it, until the operator recovers its data.
+            restored.kill()
+            third.kill()
+            try holder.start()
+            #expect(try holder.waitForExit() == .code(1))
+            #expect(holder.log.contains("is quarantined"), "\(holder.log)")
+            let check = try Finished(Program.vikdb, ["check", holder.directory])
+            #expect(check.exit == .code(0) && check.output.contains("quarantine says why"), "\(check.output)")
+            let recovery = try Finished(Program.vikdb, ["recover", holder.directory, "-yes-i-lose-what-others-have"])
+            try #require(recovery.exit == .code(0), "\(recovery.errors)")
+            try holder.start()
+            try holder.waitUntilReady()
+            #expect(try holder.client().request("GET", "/raw/lost").text == "lost")
         }
     }
 }

@@ -25,6 +25,28 @@ import VikWire
         #expect(try open(MemoryFileSystem(), seed: 2).id != id)
     }
 
+    @Test func quarantineSurvivesACrashAndKeepsItsFirstReasonUntilItIsLifted() throws {
+        let fileSystem = MemoryFileSystem()
+        let id = try open(fileSystem).id
+        let quarantine = StoreQuarantine(logDirectory: "/data/wal", fileSystem: fileSystem)
+        try quarantine.impose(reason: "first")
+        try quarantine.impose(reason: "second")
+        var generator = SplitMix64(seed: 1)
+        fileSystem.crash(keep: .none, using: &generator)
+        let error = #expect(throws: StorageError.self) { _ = try open(fileSystem) }
+        #expect(error?.description.hasSuffix(": first") == true)
+        try quarantine.lift()
+        #expect(try open(fileSystem).id == id)
+    }
+
+    @Test func emptyQuarantineFileKeepsTheStoreClosed() throws {
+        let fileSystem = MemoryFileSystem()
+        _ = try open(fileSystem)
+        try write(fileSystem, "/data/wal/quarantine")
+        let error = #expect(throws: StorageError.self) { _ = try open(fileSystem) }
+        #expect(error?.description.contains("docs/machines.md") == true)
+    }
+
     @Test func bothDirectoriesAreLocked() throws {
         let fileSystem = MemoryFileSystem()
         var identity: StoreIdentity? = try open(fileSystem)

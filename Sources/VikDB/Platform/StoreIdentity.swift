@@ -35,8 +35,8 @@ package final class StoreIdentity: Sendable {
     /// without one of them, would break its promises.
     ///
     /// - Throws: `.locked` if another process uses the store; `.incompatible` if the directories do not belong
-    ///   together, if one is not empty but has no id, or if both are the same; `.corrupt` if an id is damaged; or a
-    ///   file system error.
+    ///   together, if one is not empty but has no id, or if both are the same; `.corrupt` if an id is damaged;
+    ///   `.retired` or `.rolledBack` if an earlier run marked the store; or a file system error.
     package static func open(
         walDirectory: String, tableDirectory: String, fileSystem: any FileSystem,
         using generator: inout some RandomNumberGenerator
@@ -59,6 +59,7 @@ package final class StoreIdentity: Sendable {
             }
             ids.append(try stored(in: directory, fileSystem))
         }
+        try StoreQuarantine(logDirectory: walDirectory, fileSystem: fileSystem).enforce()
         if let id = ids[0], id == ids[1] {
             // A killed process may have left directory entries that are not durable yet.
             for directory in directories { try fileSystem.syncDirectory(directory) }

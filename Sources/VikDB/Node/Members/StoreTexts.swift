@@ -34,7 +34,8 @@ enum StoreTexts {
             return
                 "entry \(index) of term \(term) is committed here, and \(members.nodeName(of: leader)), which leads, "
                 + "has \(other): a majority has lost acknowledged writes, perhaps because older copies of directories "
-                + "were restored. Keep these directories, they may hold the only copy; see \(guide) for the next steps"
+                + "were restored. Earlier entries may be lost too. Keep these directories, they may hold the only "
+                + "copy; see \(guide) for the next steps"
         }
     }
 }

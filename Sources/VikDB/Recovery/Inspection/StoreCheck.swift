@@ -104,6 +104,8 @@ package enum StoreCheck {
         if fileSystem.exists(path + "/" + StoreIdentity.retiredName) {
             identity.note("\(path): it is retired, so no node starts on it")
         }
+        let quarantine = StoreQuarantine(logDirectory: path, fileSystem: fileSystem)
+        if quarantine.isActive { identity.note("\(quarantine.path) says why no node starts on this store") }
         if unlocked.contains(path) {
             identity.note(
                 "\(path): its file system has no locks. If a node is running here, stop it and check again: "

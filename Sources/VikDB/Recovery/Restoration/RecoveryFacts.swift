@@ -11,7 +11,7 @@ package struct RecoveryFacts {
         package let committed: LogIndex
         /// The first entry of each term in the log.
         package let termStarts: [LogPlace]
-        /// False if it is retired, or its recovery was interrupted.
+        /// False if it is retired or quarantined, or its recovery was interrupted.
         package let canStart: Bool
 
         package init(

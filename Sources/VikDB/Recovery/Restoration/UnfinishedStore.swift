@@ -122,10 +122,13 @@ package final class UnfinishedStore {
 
     var isRetired: Bool { directories.contains { fileSystem.exists($0 + "/" + StoreIdentity.retiredName) } }
 
+    var quarantine: StoreQuarantine { StoreQuarantine(logDirectory: logDirectory, fileSystem: fileSystem) }
+
     /// Keeps nodes from starting on an existing store.
     package func begin() throws(StorageError) {
         try rename(StoreIdentity.fileName, to: work.rawValue)
         try rename(StoreIdentity.retiredName, to: work.rawValue)
+        try quarantine.lift()
     }
 
     /// Marks the store as complete, so that nodes may start on it.

@@ -28,7 +28,7 @@ struct RecoveryReport {
             append(name, cluster.map(Self.prefix) ?? "", "\(last.term)", "\(last.index)", note + fate)
         }
         if let store = facts.store {
-            let note = store.canStart ? "this node" : "this node, retired or half recovered"
+            let note = store.canStart ? "this node" : "this node, quarantined, retired or half recovered"
             append(facts.nodeName, store.configuration.clusterID, store.last, note: note)
         } else {
             append(facts.nodeName, "this node, which is empty")
@@ -100,7 +100,7 @@ struct RecoveryReport {
                 + "are gone for good, give -lost \(names.joined(separator: ",").shellQuoted)"
         case .archiveNotNamed: "an archive may be newer. Name it with -archive, or give -no-archive"
         case .runElsewhere(let name):
-            "\(name) is further ahead. Start this node again, without waiting for it (systemctl start --no-block). "
+            "\(name) is further ahead. Start this node again, with sudo systemctl start --no-block vikdb. "
                 + "If the cluster still has no leader, stop \(name), and run this command there"
         }
     }

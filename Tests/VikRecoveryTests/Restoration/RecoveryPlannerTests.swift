@@ -43,6 +43,7 @@ import VikWire
         var origin: String?
         /// The other members were added with entry 13.
         var founders = Int.max
+        var isQuarantined = false
 
         private var all: [Member] {
             nodes.indices.map {
@@ -61,7 +62,8 @@ import VikWire
             return RecoveryFacts.Store(
                 Configuration(
                     clusterID: cluster, members: node == .ofSuccessor ? [all[here]] : members(at: node.acknowledged)),
-                member: all[here].id, last: node.last, committed: 8, termStarts: starts, canStart: true)
+                member: all[here].id, last: node.last, committed: 8, termStarts: starts, canStart: true,
+                isQuarantined: isQuarantined)
         }
 
         private func reply(of node: Node, to cluster: ClusterID) -> RecoveryFacts.Peer {
@@ -227,5 +229,18 @@ import VikWire
         let first = Self.original.successor(using: &random)
         #expect(first.succeeds(Self.original) && first.successor(using: &random).succeeds(Self.original))
         #expect(!Self.original.succeeds(first) && !first.succeeds(Self.successor) && !Self.unrelated.succeeds(first))
+    }
+
+    @Test func quarantinedStoreIsUsedOnlyIfNoOtherCopyCompetes() {
+        func step(_ nodes: Node..., archive: LogPlace? = nil) -> RecoveryPlanner.Step? {
+            var user = Operator(nodes: nodes, archive: archive, isQuarantined: true)
+            return user.followAdvice()
+        }
+        let rejection = RecoveryPlanner.Step.reject(.quarantinedStoreNotComparable)
+        #expect(step(.behind, .down, .down, archive: Node.current.last) == rejection)
+        #expect(step(.behind, .current, .down) == rejection)
+        #expect(step(.current, .behind, .behind) == rejection)
+        #expect(step(.current, .down, .down, archive: Node.behind.last) == .useStore)
+        #expect(step(.current, .down, .empty) == .useStore)
     }
 }

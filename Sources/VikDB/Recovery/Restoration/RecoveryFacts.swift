@@ -13,17 +13,19 @@ package struct RecoveryFacts {
         package let termStarts: [LogPlace]
         /// False if it is retired or quarantined, or its recovery was interrupted.
         package let canStart: Bool
+        package let isQuarantined: Bool
 
         package init(
             _ configuration: Configuration, member: MemberID, last: LogPlace, committed: LogIndex,
-            termStarts: [LogPlace], canStart: Bool
+            termStarts: [LogPlace], canStart: Bool, isQuarantined: Bool = false
         ) {
             self.configuration = configuration
             self.member = member
             self.last = last
             self.committed = committed
             self.termStarts = termStarts
-            self.canStart = canStart
+            self.canStart = canStart && !isQuarantined
+            self.isQuarantined = isQuarantined
         }
 
         /// Whether it has this committed entry, and so all before it.

@@ -23,6 +23,8 @@ package struct RecoveryPlanner {
         case clusterNotChosen([ClusterID])
         case successorResponds(String)
         case unknownPeer(String)
+        /// After a rollback, the log that ends later need not contain the other.
+        case quarantinedStoreNotComparable
         /// Starting this node is enough.
         case majorityExists
         /// The stores of a majority are old copies, which would serve without what the archive has.
@@ -77,7 +79,7 @@ package struct RecoveryPlanner {
         guard facts.diallers != nil else { return .listen }
         let uncontacted = others.filter { peer($0) == nil }
         guard uncontacted.isEmpty else { return .contact(uncontacted, cluster) }
-        if let rejection = objectionFromPeers { return .reject(rejection) }
+        if let rejection = objectionFromPeers ?? objectionFromQuarantine { return .reject(rejection) }
         if let better = betterSurvivor { return .reject(.runElsewhere(better.label)) }
         if let rejection = objectionFromMajority ?? objectionToLosses { return .reject(rejection) }
         guard isArchiveSettled else { return .reject(.archiveNotNamed) }
@@ -147,6 +149,11 @@ package struct RecoveryPlanner {
             if case .unknown = peer(member) { return .unknownPeer(member.label) }
         }
         return nil
+    }
+
+    private var objectionFromQuarantine: Rejection? {
+        guard store?.isQuarantined == true else { return nil }
+        return newerArchive == nil && survivors.isEmpty ? nil : .quarantinedStoreNotComparable
     }
 
     private var objectionFromMajority: Rejection? {

@@ -92,7 +92,7 @@ package final class StoreRecovery {
         let termStarts = recovered.state.termRuns.map { LogPlace(term: $0.term, index: $0.firstIndex) }
         return RecoveryFacts.Store(
             configuration, member: member.id, last: last, committed: committed, termStarts: termStarts,
-            canStart: !store.isBegun && !store.isRetired && !store.quarantine.isActive)
+            canStart: !store.isBegun && !store.isRetired, isQuarantined: store.quarantine.isActive)
     }
 
     /// Makes this store the only member of a new cluster, with everything in its log, committed or not. Blocks until

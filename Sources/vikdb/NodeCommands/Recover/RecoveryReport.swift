@@ -87,6 +87,10 @@ struct RecoveryReport {
         case .unknownPeer(let name):
             "\(name) runs, and may have newer data. If it has the data that you want, run the command there. If it "
                 + "lacks only the secret, use -config. Stop it only if you are sure that its data is of no use"
+        case .quarantinedStoreNotComparable:
+            "this store is quarantined, so it and the other copies may each have writes that the other lacks. Read its "
+                + "file wal/quarantine, and docs/machines.md. To keep only this store's data, stop the other nodes, "
+                + "and give -no-archive. Otherwise move this store aside"
         case .majorityExists: "a majority of the voters has its data. Start this node as usual"
         case .majorityLacksArchive:
             "a majority of the voters has data, but lacks writes that the archive has, so their stores are old copies. "

@@ -113,9 +113,15 @@ def update_waits_for_members_that_have_no_pod(cluster):
         cluster.wait_until_ready()
 
 
+def make_leader(pod):
+    run("admin health -links -timeout 2m")
+    if not re.search(rf"(?m)^{pod.name} +leader", run("admin status")):
+        run(f"admin transfer {pod.name}")
+
+
 def drains_pass_a_stale_name(cluster):
     leader, moved, third = cluster.pods
-    run(f"admin health -links -timeout 2m; admin transfer {leader.name}")
+    make_leader(leader)
     name = f"{moved.name}.{DOMAIN}"
     cluster.kubelet.names.remember(third.machine, name, None, seconds=3600)
     with cluster.writer.during("two drains with a stale name"):
@@ -126,7 +132,7 @@ def drains_pass_a_stale_name(cluster):
 
 def drain_waits_for_a_link_between_the_others(cluster):
     leader, second, third = cluster.pods
-    run(f"admin health -links -timeout 2m; admin transfer {leader.name}")
+    make_leader(leader)
     route = f"ip -n {second.container.network} route %s blackhole {third.container.address}"
     sh(route % "add")
     wait_for("the broken link", lambda: "cannot reach" in run("admin health 2>&1"))

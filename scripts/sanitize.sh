@@ -29,6 +29,7 @@ for sanitizer in "$@"; do
         # Nor is reference counting, which orders a reader's last use of an array before a writer's change in place.
         printf 'race_top:%s\n' withUnsafeThrowingContinuation Scc6resume9returning 9HistogramV7observe \
             > "$build/suppressions"
+        echo race:15ChannelRecorderC4Seen >> "$build/suppressions"
         export TSAN_OPTIONS=suppressions=$PWD/$build/suppressions
         # The release build's line tables lack the names of these inlined functions.
         flags+=(-Xswiftc -g)

@@ -19,23 +19,19 @@ struct Arena: Sendable {
 
     var base: UnsafeMutableRawPointer { UnsafeMutableRawPointer(bitPattern: address)! }
 
-    /// Until a page is written again, the kernel may take it if memory is short.
-    func prepareForReuse() { advise(MADV_FREE, in: 0..<capacity) }
-
-    func releasePages(in range: Range<Int>) { advise(MADV_DONTNEED, in: range) }
+    /// Leaves out partial pages, which hold other data too.
+    func releasePages(in range: Range<Int>) {
+        let pageBytes = Int(getpagesize())
+        let start = (range.lowerBound + pageBytes - 1) / pageBytes * pageBytes
+        let end = range.upperBound / pageBytes * pageBytes
+        // Never MADV_FREE: under NUMA balancing, some kernels then discard huge pages that were written again.
+        if start < end { madvise(base + start, end - start, MADV_DONTNEED) }
+    }
 
     func deallocate() {
         // glibc may keep a freed arena in its heap, and yet not reuse it for the next aligned allocation.
         releasePages(in: 0..<capacity)
         base.deallocate()
-    }
-
-    /// Leaves out partial pages, which hold other data too.
-    private func advise(_ advice: Int32, in range: Range<Int>) {
-        let pageBytes = Int(getpagesize())
-        let start = (range.lowerBound + pageBytes - 1) / pageBytes * pageBytes
-        let end = range.upperBound / pageBytes * pageBytes
-        if start < end { madvise(base + start, end - start, advice) }
     }
 }
 
@@ -55,7 +51,7 @@ package final class ArenaPool: Sendable {
 
     /// - Parameters:
     ///   - arenaBytes: the only capacity that is reused.
-    ///   - maxArenas: no spare is kept while this many are in use.
+    ///   - maxArenas: no spare is kept while this many are in use, so the spare adds nothing to the peak.
     package init(arenaBytes: Int, maxArenas: Int) {
         self.arenaBytes = arenaBytes
         self.maxArenas = maxArenas
@@ -80,7 +76,6 @@ package final class ArenaPool: Sendable {
     /// An arena that was not filled is freed, since its successor will probably not need the pages either.
     func giveBack(_ arena: Arena, wasFilled: Bool) {
         let isReusable = arena.capacity == arenaBytes && wasFilled
-        if isReusable { arena.prepareForReuse() }
         let excess: Arena? = state.withLock { state in
             state.inUse -= 1
             guard isReusable, state.inUse < maxArenas else { return arena }

@@ -95,9 +95,9 @@ package final class Memtable: @unchecked Sendable {
             && valuesStart / Arena.hugePageBytes == (valuesStart - room) / Arena.hugePageBytes
     }
 
-    /// Call it after the last write. In a reused arena, a view would otherwise pin far more memory than ``bytes``.
+    /// Call it after the last write. In a reused arena, a view would otherwise pin more memory than ``bytes``.
     package func releaseUnusedPages() {
-        if !isMostlyFull { arena.releasePages(in: nodesEnd..<valuesStart) }
+        arena.releasePages(in: nodesEnd..<valuesStart)
     }
 
     // MARK: Writing

@@ -1,5 +1,6 @@
 """Runs the Kubernetes commands of docs/install.md as they are printed, beside a writer."""
 
+import contextlib
 import re
 import shlex
 import shutil
@@ -119,15 +120,27 @@ def make_leader(pod):
         run(f"admin transfer {pod.name}")
 
 
-def drains_pass_a_stale_name(cluster):
+@contextlib.contextmanager
+def postponed_drain(cluster, pod):
+    """The evicted pod must keep running until the block has removed the obstacle."""
+    drain = cluster.begin_drain(pod)
+    wait_for("the eviction", pod.is_deleted.is_set)
+    time.sleep(15)
+    assert pod.container.is_running, "the pod has not waited"
+    yield
+    finish(drain)
+    cluster.wait_until_ready()
+
+
+def drain_waits_for_a_stale_name(cluster):
     leader, moved, third = cluster.pods
     make_leader(leader)
     name = f"{moved.name}.{DOMAIN}"
     cluster.kubelet.names.remember(third.machine, name, None, seconds=3600)
     with cluster.writer.during("two drains with a stale name"):
         cluster.drain(moved)
-        cluster.drain(leader)
-    cluster.kubelet.names.remember(third.machine, name, None, seconds=0)
+        with postponed_drain(cluster, leader):
+            cluster.kubelet.names.remember(third.machine, name, None, seconds=0)
 
 
 def drain_waits_for_a_link_between_the_others(cluster):
@@ -136,21 +149,15 @@ def drain_waits_for_a_link_between_the_others(cluster):
     route = f"ip -n {second.container.network} route %s blackhole {third.container.address}"
     sh(route % "add")
     wait_for("the broken link", lambda: "cannot reach" in run("admin health 2>&1"))
-    with cluster.writer.during("drain with a broken link"):
-        drain = cluster.begin_drain(leader)
-        wait_for("the eviction", leader.is_deleted.is_set)
-        time.sleep(15)
-        assert leader.container.is_running, "the leader has not waited"
+    with cluster.writer.during("drain with a broken link"), postponed_drain(cluster, leader):
         sh(route % "delete")
-        finish(drain)
-        cluster.wait_until_ready()
 
 
 def check():
     control_plane.start(machines=6)
     kubelet = Kubelet()
     cluster = Cluster(kubelet, "http")
-    drains_pass_a_stale_name(cluster)
+    drain_waits_for_a_stale_name(cluster)
     drain_waits_for_a_link_between_the_others(cluster)
     cluster.verify_and_delete()
 

@@ -122,21 +122,28 @@ import VikWire
         }
     }
 
-    @Test(arguments: [nil, "127.0.0.3"])
-    func peerWithAMissingOrStaleNameIsDialledWhereItProvedTheSecret(staleAddress: String?) async throws {
-        let hosts = StubHosts(["two.test": staleAddress.map { .addresses([$0]) } ?? .unknown])
+    /// A clone of a machine has every credential of its original, so only the name says which of them is the member.
+    @Test(arguments: [nil, "127.0.0.3"]) func peerIsDialledOnlyWhereItsNameLeads(address: String?) async throws {
+        let hosts = StubHosts(["two.test": address.map { .addresses([$0]) } ?? .unknown])
         let node = TransportNode(1)
-        let peer = TransportNode(2)
-        try await Self.running([node, peer], hosts) {
-            for each in [node, peer] {
+        let clone = TransportNode(2)
+        try await Self.running([node, clone], hosts) {
+            for each in [node, clone] {
                 try await each.start {
                     $0.lookUp = hosts.lookUp
                     $0.credentials = .knowing([TransportSecretTests.secret])
                 }
             }
-            try await node.setPeers([Self.named("two.test", peer)])
-            try await peer.setPeers([node])
-            try await eventually("its links") { node.seen.withLock { $0.up.count } == 2 }
+            try await node.setPeers([Self.named("two.test", clone)])
+            try await clone.setPeers([node])
+            try await eventually("the clone's links") { clone.seen.withLock { $0.up.count } == 2 }
+            func isCloneDialled() -> Bool { clone.seen.withLock { !$0.accepted.isEmpty } }
+            let before = hosts.lookUps(of: "two.test")
+            try await eventually("further attempts") { isCloneDialled() || hosts.lookUps(of: "two.test") > before + 4 }
+            #expect(!isCloneDialled())
+
+            hosts.set("two.test", .addresses(["127.0.0.1"]))
+            try await eventually("links once the name leads there") { node.seen.withLock { $0.up.count } == 2 }
         }
     }
 

@@ -18,8 +18,6 @@ package final class PeerAddress {
     private let isLiteral: Bool
     /// In dialling order.
     private var known: [SocketAddress] = []
-    /// Where the peer has dialled from, if its name does not lead there. It is among `known`.
-    private var source: SocketAddress?
     private var waiting: [(Result<[SocketAddress], CloseReason>) -> Void] = []
     private var lookUp = LookUp.none
     /// Why the last lookup failed, as logged.
@@ -101,24 +99,7 @@ package final class PeerAddress {
 
     /// The peer responded at this address, so it is tried first next time.
     func reached(at address: SocketAddress?) {
-        if address != source { forgetSource() }
         move(address, toFront: true)
-    }
-
-    /// The peer has proved its membership from this host. After a move, caches keep its name wrong for a while.
-    func noteDial(from host: SocketAddress) {
-        var candidate = host
-        candidate.port = address.port
-        guard !isLiteral, !includes(SourceAddress(candidate, isWhole: true)) else { return }
-        forgetSource()
-        source = candidate
-        // Behind NAT it leads nowhere, so a name that resolves goes first.
-        known.insert(candidate, at: trouble == nil ? known.count : 0)
-    }
-
-    private func forgetSource() {
-        known.removeAll { $0 == source }
-        source = nil
     }
 
     /// The peer was not found at this address, so it is tried last next time.
@@ -169,10 +150,7 @@ package final class PeerAddress {
             return found
         }
         let former = known
-        if addresses.contains(where: { $0 == source }) { source = nil }
-        known = former.filter { addresses.contains($0) || $0 == source }
-        let position = known.firstIndex { $0 == source } ?? known.count
-        known.insert(contentsOf: addresses.filter { !former.contains($0) }, at: position)
+        known = former.filter { addresses.contains($0) } + addresses.filter { !former.contains($0) }
         trouble = nil
         tell(.success(known))
     }

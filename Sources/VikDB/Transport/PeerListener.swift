@@ -261,7 +261,7 @@ final class PeerListener: PeerConnectionOwner {
         transport.noteLinkChange()
         if isOnRecord { transport.keepLinks(toStoreOf: hello) }
         send(reply, on: connection)
-        transport.redial(to: hello.member, seenAt: connection.isEncrypted ? connection.remoteAddress : nil)
+        transport.redial(to: hello.member)
         transport.delegate.transportAccepted(hello)
     }
 

@@ -338,13 +338,8 @@ package final class PeerTransport {
     }
 
     /// Redials a peer without waiting for the pauses to end, because it has dialled this node and so is up.
-    ///
-    /// - Parameter source: where it has dialled from; nil unless it has proved who it is.
-    func redial(to member: MemberID, seenAt source: SocketAddress?) {
-        guard let link = links[member] else { return }
-        // Even while the link seems to be up, since the peer may have moved without closing it.
-        if let source { link.peer.noteDial(from: source) }
-        link.redial()
+    func redial(to member: MemberID) {
+        links[member]?.redial()
     }
 
     func rejection(of hello: Hello, dialled: (member: MemberID, channel: PeerChannel)?) -> HelloRejection? {

@@ -34,8 +34,6 @@ struct HealthCommand: RemoteCommand {
     private static let linkInterval: Duration = .seconds(1)
     /// How far a member may be behind, and still take the place of another.
     private static let maxLag: Duration = .seconds(1)
-    /// A progress line that wraps cannot be replaced.
-    private static let progressWidth: Int = 79
 
     /// The response to `/readyz`.
     private struct Readiness {
@@ -132,13 +130,11 @@ struct HealthCommand: RemoteCommand {
         var outcome = await check()
         guard obstacle(outcome) != nil, .now < deadline else { return outcome }
         while let reason = obstacle(outcome), .now < deadline {
-            StandardError.writeProgress(String("waiting: \(LogText.escaped(reason))".prefix(progressWidth)))
+            StandardError.writeProgress("waiting: \(LogText.escaped(reason))")
             try await Task.sleep(for: interval)
             outcome = await check()
         }
-        StandardError.writeProgress("")
-        // Standard output may write to the same line next.
-        StandardError.drain()
+        StandardError.clearProgress()
         return outcome
     }
 

@@ -79,7 +79,7 @@ struct TopCommand: RemoteCommand {
     /// A summary line followed by the table. On a terminal it is cropped to the window, because wrapping or scrolling
     /// would leave parts of earlier frames behind.
     private static func screen(_ status: NodeReport, _ curve: [Double], _ table: TextTable) -> String {
-        let size = Terminal.isInteractive ? Terminal.size : nil
+        let size = Terminal.size(of: STDOUT_FILENO)
         let line = "term \(status.term ?? 0)  committed \(status.commitIndex ?? 0)  "
         let room = min(size.map { $0.columns - line.count } ?? 60, longestCurve)
         let lines =

@@ -22,8 +22,8 @@ package struct ClusterFlags: ParsableArguments {
     package static var eventLoops: MultiThreadedEventLoopGroup { ConnectionSettings.eventLoops }
 
     /// - Parameter command: the name that warnings start with.
-    package func client(for command: String) throws(CommandFailure) -> VikClient {
-        try settings().client(for: command, timeout: timeout ?? .seconds(10))
+    package func client(for command: String, showsProgress: Bool = true) throws(CommandFailure) -> VikClient {
+        try settings().client(for: command, timeout: timeout ?? .seconds(10), showsProgress: showsProgress)
     }
 
     func clientOfEach() throws(CommandFailure) -> [(target: APITarget, db: VikClient)] {

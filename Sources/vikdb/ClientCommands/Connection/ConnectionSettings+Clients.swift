@@ -8,14 +8,16 @@ import VikPlatform
 extension ConnectionSettings {
     /// A client that reports warnings and long waits on standard error.
     ///
-    /// - Parameter command: the name that warnings start with.
-    func client(for command: String, timeout: Duration) throws(CommandFailure) -> VikClient {
+    /// - Parameters:
+    ///   - command: the name that warnings start with.
+    ///   - showsProgress: whether a terminal gets a progress line for a wait, instead of a warning.
+    func client(for command: String, timeout: Duration, showsProgress: Bool) throws(CommandFailure) -> VikClient {
         var configuration = try commandConfiguration()
         for warning in warnings { StandardError.warn(command, warning) }
         configuration.logger = Logger(label: command) { WarningPrinter(command: $0) }
         configuration.waitingStyle.delay = .milliseconds(700)
         configuration.waitingStyle.explain = { CommandFailure($0).sentence }
-        if isatty(STDERR_FILENO) == 1 {
+        if showsProgress, isatty(STDERR_FILENO) == 1 {
             configuration.waitingStyle.showProgress = { StandardError.writeProgress(LogText.escaped($0)) }
         }
         return VikClient(targets: endpoints, timeout: timeout, configuration: configuration)

@@ -5,13 +5,18 @@ import VikClient
 /// A command that sends requests to a cluster.
 package protocol RemoteCommand: AsyncParsableCommand, Sendable {
     var cluster: ClusterFlags { get }
+    /// Whether it may wait for the cluster after output without a final newline, which a progress line would erase.
+    /// That includes the output of programs that it runs.
+    var mayWaitMidLine: Bool { get }
     /// - Throws: ``CommandFailure`` with a ``ClusterStatus``, or `VikError`.
     func run(_ db: VikClient) async throws
 }
 
 extension RemoteCommand {
+    package var mayWaitMidLine: Bool { false }
+
     package func run() async throws {
-        try await run(cluster.client(for: Self.name))
+        try await run(cluster.client(for: Self.name, showsProgress: !mayWaitMidLine))
     }
 
     private static var name: String { configuration.commandName ?? "" }

@@ -6,10 +6,11 @@ enum Confirmation {
 
     /// - Throws: ``CommandFailure`` unless the answer is yes.
     static func require(_ question: String) throws(CommandFailure) {
-        StandardError.writeProgress("\(question) [y/N] ")
-        StandardError.drain()
-        let typed = readLine() ?? ""
-        let answer = typed.filter { !$0.isWhitespace }.lowercased()
+        StandardError.write(prompt: "\(question) [y/N] ")
+        let typed: String? = readLine()
+        // Ctrl-D leaves the cursor after the question.
+        if typed == nil { StandardError.write(line: "") }
+        let answer = typed?.filter { !$0.isWhitespace }.lowercased()
         guard answer == "y" || answer == "yes" else {
             throw CommandFailure("nothing was changed", status: ClusterStatus.rejected)
         }

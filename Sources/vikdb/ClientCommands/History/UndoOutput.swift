@@ -61,7 +61,6 @@ final class UndoOutput {
 
     /// Prints text for people. If the output is JSON, the text goes to standard error.
     func say(_ lines: [String]) throws(CommandFailure) {
-        StandardError.writeProgress("")
         guard isJSON else { return try StandardOutput.write(lines: lines) }
         for line in lines { StandardError.write(line: line) }
     }
@@ -71,7 +70,6 @@ final class UndoOutput {
     /// - Parameter asText: whether text output lists these keys too. JSON output always does.
     func report(_ actions: [(key: VikBytes, name: String)], asText: Bool) throws {
         guard !actions.isEmpty, asText || isJSON else { return }
-        StandardError.writeProgress("")
         let lines: [String] = try actions.map { key, name in
             if isJSON { return try KeyLine(key: key.data, action: name).jsonLine() }
             return "\(name) \(selection.text(of: key))"

@@ -22,7 +22,6 @@ struct UndoRun {
         } catch {
             throw advice(after: CommandFailure(error))
         }
-        StandardError.writeProgress("")
         let journal = record.journal
         try output.say(["Undid the changes to \(UndoOutput.keys(journal.writtenCount))."])
         if journal.writtenCount > 0 {

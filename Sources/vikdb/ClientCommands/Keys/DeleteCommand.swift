@@ -54,7 +54,6 @@ struct DeleteCommand: RemoteCommand {
         }
         if isDryRun { return try await preview(db.scan(prefix: bytes)) }
         let count = try await db.delete(prefix: bytes) { StandardError.writeProgress("vikdb delete: \($0) keys") }
-        StandardError.writeProgress("")
         try StandardOutput.write(line: "\(count)")
     }
 

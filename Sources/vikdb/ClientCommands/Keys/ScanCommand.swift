@@ -91,6 +91,8 @@ struct ScanCommand: RemoteCommand {
         }
     }
 
+    var mayWaitMidLine: Bool { output == .raw }
+
     func validate() throws {
         if count, limit != nil || keysOnly || reverse {
             throw ValidationError("-count cannot be combined with -limit, -keys-only or -reverse")

@@ -75,6 +75,8 @@ struct LockCommand: RemoteCommand {
     @Argument(parsing: .postTerminator, help: "The command to run, after --.")
     var command: [String] = []
 
+    var mayWaitMidLine: Bool { true }
+
     func validate() throws {
         guard !command.isEmpty else {
             throw ValidationError("expected a command after --, as in vikdb lock name -- ls")

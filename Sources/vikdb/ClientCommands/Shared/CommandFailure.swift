@@ -29,7 +29,7 @@ package struct CommandFailure: Error {
     ///
     /// - Returns: The exit status.
     package static func report(_ failure: CommandFailure?, as name: String) -> Int32 {
-        StandardError.writeProgress("")
+        StandardError.clearProgress()
         if let sentence = failure?.sentence, !sentence.isEmpty {
             StandardError.write(line: "vikdb \(name): \(LogText.escaped(sentence))", level: .error)
         }

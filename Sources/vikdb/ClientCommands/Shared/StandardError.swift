@@ -1,11 +1,24 @@
 @preconcurrency import Glibc
 import Logging
 import NIOCore
+import Synchronization
 import VikPlatform
 
 /// Writes lines to standard error. No thread ever waits for the reader. Each line is a single system call if the system
 /// accepts it whole, so lines of several processes do not mix.
 package enum StandardError {
+    private enum ProgressLine {
+        /// The cursor's row may hold a value without a final newline, so it must not be erased.
+        case absent
+        case shown
+        /// Its erasure may still be in the writer's queue.
+        case erasing
+    }
+
+    private static let progressLine = Mutex(ProgressLine.absent)
+    private static let eraseRow: String = "\r\u{1b}[K"
+    private static let defaultColumns: Int = 80
+
     private static let writer = LineWriter(descriptor: STDERR_FILENO) { lost in
         let lines = lost == 1 ? "1 line was" : "\(lost) lines were"
         return Journal.marked(
@@ -16,12 +29,15 @@ package enum StandardError {
     private static let drainLimit: TimeAmount = .seconds(1)
 
     package static func write(line: String) {
-        writer.write(line: line)
+        progressLine.withLock { progress in
+            erase(&progress)
+            writer.write(line: line)
+        }
     }
 
     /// Writes a line that has this priority in systemd's journal.
     package static func write(line: String, level: Logger.Level) {
-        writer.write(line: Journal.marked(line, as: level))
+        write(line: Journal.marked(line, as: level))
     }
 
     /// Reports something that does not stop a command.
@@ -29,10 +45,40 @@ package enum StandardError {
         write(line: "vikdb \(command): \(LogText.escaped(sentence))", level: .warning)
     }
 
-    /// Replaces the previous progress line, on a terminal only. An empty line removes it.
+    /// Shows a question, and leaves the cursor after it. Waits as ``drain()`` does.
+    static func write(prompt: String) {
+        clearProgress()
+        writer.write(text: prompt)
+        drain()
+    }
+
+    /// Replaces the previous progress line, on a terminal only. An empty line removes it, as does any other output
+    /// through this type or ``StandardOutput``.
     package static func writeProgress(_ line: String) {
         guard isatty(STDERR_FILENO) == 1 else { return }
-        writer.write(text: "\r\u{1b}[K" + line)
+        let columns: Int = Terminal.size(of: STDERR_FILENO)?.columns ?? defaultColumns
+        progressLine.withLock { progress in
+            guard !line.isEmpty else { return erase(&progress) }
+            // A line that wraps cannot be replaced.
+            writer.write(text: eraseRow + Terminal.cut(line, to: columns - 1))
+            progress = .shown
+        }
+    }
+
+    /// Removes any progress line, and waits for that as ``drain()`` does. Call it before writing to standard output,
+    /// which would otherwise overtake the erasure.
+    package static func clearProgress() {
+        let isErasing: Bool = progressLine.withLock { progress in
+            erase(&progress)
+            return exchange(&progress, with: .absent) == .erasing
+        }
+        if isErasing { drain() }
+    }
+
+    private static func erase(_ progress: inout ProgressLine) {
+        guard progress == .shown else { return }
+        writer.write(text: eraseRow)
+        progress = .erasing
     }
 
     /// Waits up to a second for all pending lines to be written.
@@ -42,6 +88,7 @@ package enum StandardError {
 
     /// Ends the process with an error as its last line, which is lost if nobody reads it.
     package static func end(_ line: String, status: Int32) -> Never {
+        progressLine.withLock { erase(&$0) }
         writer.write(lastLine: Journal.marked(line, as: .error))
         end(status: status)
     }

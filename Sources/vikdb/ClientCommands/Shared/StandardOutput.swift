@@ -17,6 +17,7 @@ package enum StandardOutput {
     }
 
     package static func write(_ bytes: Data) throws(CommandFailure) {
+        StandardError.clearProgress()
         try ClusterStatus.local { () throws(CommandFailure) in
             let output = try OutputStream("-")
             try output.write(ByteBuffer(bytes: bytes))

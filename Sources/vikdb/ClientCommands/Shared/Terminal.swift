@@ -8,9 +8,9 @@ enum Terminal {
         isInteractive && getenv("NO_COLOR") == nil && getenv("TERM").map { strcmp($0, "dumb") } != 0
 
     /// Nil if the terminal does not report its size.
-    static var size: (columns: Int, rows: Int)? {
+    static func size(of descriptor: Int32) -> (columns: Int, rows: Int)? {
         var size = winsize()
-        guard ioctl(STDOUT_FILENO, UInt(TIOCGWINSZ), &size) == 0, size.ws_col > 0, size.ws_row > 0 else { return nil }
+        guard ioctl(descriptor, UInt(TIOCGWINSZ), &size) == 0, size.ws_col > 0, size.ws_row > 0 else { return nil }
         return (Int(size.ws_col), Int(size.ws_row))
     }
 

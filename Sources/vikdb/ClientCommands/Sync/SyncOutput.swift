@@ -37,7 +37,6 @@ final class SyncOutput {
     }
 
     func list(_ changes: [SyncChange]) throws {
-        StandardError.writeProgress("")
         try StandardOutput.write(lines: changes.map { try line($0.action.rawValue, $0) })
     }
 
@@ -49,7 +48,6 @@ final class SyncOutput {
 
     func report(conflicts: [SyncChange]) throws {
         conflictCount += conflicts.count
-        StandardError.writeProgress("")
         if isJSON { return try StandardOutput.write(lines: conflicts.map { try line("conflict", $0) }) }
         for change in conflicts {
             StandardError.write(line: "vikdb sync: left alone \(encoding.text(of: prefix + change.name))")
@@ -68,7 +66,6 @@ final class SyncOutput {
     func explainUnknownOutcome() {
         guard since == nil else { return }
         let keys = HistoryFlags.shellArguments(for: prefix, after: "-prefix ")
-        StandardError.writeProgress("")
         StandardError.write(
             line: "vikdb sync: the undo that a later run prints will not cover this run. To take both back, give it "
                 + "a -since before this run's version, which this shows: vikdb history \(keys)\(connection)")
@@ -76,7 +73,6 @@ final class SyncOutput {
 
     /// Prints the last line, also after an error.
     func summarize() throws {
-        StandardError.writeProgress("")
         if isJSON {
             let summary = Summary(since: since, written: writtenCount, conflicts: conflictCount)
             try StandardOutput.write(line: summary.jsonLine())

@@ -84,6 +84,8 @@ struct WatchCommand: RemoteCommand {
     @Argument(parsing: .postTerminator, help: "A command to run for each change, or state.")
     var command: [String] = []
 
+    var mayWaitMidLine: Bool { output == .raw || !command.isEmpty }
+
     func validate() throws {
         if prefix != nil, key != nil { throw ValidationError("give a prefix or -key, not both") }
         if key?.isEmpty == true { throw ValidationError("the key is empty") }

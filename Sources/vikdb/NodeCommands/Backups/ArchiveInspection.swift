@@ -70,7 +70,7 @@ struct ArchiveInspection {
             } catch {
                 throw CommandFailure("\(error)")
             }
-            StandardError.writeProgress("")
+            StandardError.clearProgress()
             let hadNothingToCompare = verdict.matchedBackups == 0 && verdict.problems.isEmpty
             let summary =
                 "  files read: \(catalog.files.count); "

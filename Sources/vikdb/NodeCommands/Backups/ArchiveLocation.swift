@@ -119,7 +119,6 @@ struct ArchiveLocation {
                 case .replaying(let done, let total): text = "replayed \(done) of \(total) entries"
                 case .checking(let done, let total): text = "checked \(done) of \(total) other files"
                 case .skipped(let error):
-                    StandardError.writeProgress("")
                     return StandardError.warn(command, "\(error); continuing without it")
                 }
                 StandardError.writeProgress("vikdb \(command): \(text)")

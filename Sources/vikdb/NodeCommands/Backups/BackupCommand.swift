@@ -155,7 +155,7 @@ struct BackupCommand: Subcommand {
                 // What has been written to a pipe cannot be taken back.
                 let canStartOver = output.isHidden || written == 0
                 guard step != .giveUp, canStartOver else { throw error.cause }
-                StandardError.writeProgress("")
+                StandardError.clearProgress()
                 // Only the failures of the first round are reported.
                 if schedule.failures <= targets.count {
                     let next =
@@ -170,7 +170,7 @@ struct BackupCommand: Subcommand {
                 continue
             }
             try output.finish()
-            StandardError.writeProgress("")
+            StandardError.clearProgress()
             if !isStandardOutput(file) { print(summary) }
             return
         }

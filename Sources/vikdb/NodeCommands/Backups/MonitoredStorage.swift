@@ -123,7 +123,6 @@ final class MonitoredStorage: ArchiveStorage {
                 waits[thread]?.nextNotice = elapsed + Self.reminderInterval
                 let cause = wait.lastError.map { ": \($0)" } ?? ""
                 let text = "waiting for the archive to \(activity), for \(elapsed.components.seconds) s so far\(cause)"
-                StandardError.writeProgress("")
                 StandardError.write(line: "vikdb: \(LogText.escaped(text))", level: .warning)
             }
         }

@@ -81,7 +81,7 @@ struct RestoreCommand: Subcommand {
                     if let state { return try state.backupReader() }
                     return try BackupReader(file: file)
                 }
-                StandardError.writeProgress("")
+                StandardError.clearProgress()
                 let version = state.map { " as of version \($0.last.index)" } ?? ""
                 print(
                     "restored \(outcome.keys) keys\(version); the new cluster \(outcome.clusterID) "

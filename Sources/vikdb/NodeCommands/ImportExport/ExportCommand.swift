@@ -36,7 +36,7 @@ struct ExportCommand: Subcommand {
             let prefix = Array(try keyEncoding.bytes(of: prefix))
             let open: () throws(BackupError) -> BackupReader
             if let (state, _) = try point.state(in: file, for: "export") {
-                StandardError.writeProgress("")
+                StandardError.clearProgress()
                 open = state.backupReader
             } else {
                 let input = try InputStream(file)

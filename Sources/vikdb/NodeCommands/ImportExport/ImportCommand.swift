@@ -79,7 +79,6 @@ struct ImportCommand: RemoteCommand {
     }
 
     private func report(_ totals: Totals) throws(CommandFailure) {
-        StandardError.writeProgress("")
         let skipped = totals.skipped == 0 ? "" : "; skipped \(totals.skipped) attached to a lease"
         try StandardOutput.write(line: "imported \(totals.imported) keys" + skipped)
         if totals.withConsulFlags > 0 {

@@ -56,7 +56,7 @@ final class ArchivedCopy {
 
     /// Reads the whole state, which verifies it and shows its members.
     func read() throws(CommandFailure) {
-        defer { StandardError.writeProgress("") }
+        defer { StandardError.clearProgress() }
         do {
             state = try archive?.state(at: .index(facts.last.index))
             var backup = try backupReader()

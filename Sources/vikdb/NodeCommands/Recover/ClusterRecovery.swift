@@ -110,7 +110,7 @@ struct ClusterRecovery {
             StandardError.writeProgress("vikdb recover: \(pass == 0 ? "verifying" : "writing"), \(bytes >> 20) MiB")
         }
         do {
-            defer { StandardError.writeProgress("") }
+            defer { StandardError.clearProgress() }
             try replacement.prepare()
             _ = try restoration.run(at: WallClock.now, above: floor, succeeding: predecessor, using: &system) {
                 () throws(BackupError) in try copy.backupReader()

@@ -97,7 +97,7 @@ struct RecoveryTarget {
         let isStandalone = recorded == nil && flags == nil
         guard !isStandalone else { return [] }
         StandardError.writeProgress("vikdb recover: listening for other members")
-        defer { StandardError.writeProgress("") }
+        defer { StandardError.clearProgress() }
         let diallers = try listen(at: address(recorded))
         if let host = diallers.unidentifiedHost {
             throw CommandFailure(

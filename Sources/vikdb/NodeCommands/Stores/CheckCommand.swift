@@ -42,12 +42,10 @@ struct CheckCommand: Subcommand {
             let report = try StoreCheck.run(store, fileSystem: fileSystem) { percent in
                 StandardError.writeProgress("vikdb check: \(percent)%")
             }
-            StandardError.writeProgress("")
-            StandardError.drain()
+            StandardError.clearProgress()
             print(format.isJSON ? report.json : report.text)
             return report.isOK ? 0 : 1
         } catch {
-            StandardError.writeProgress("")
             StandardError.write(line: "vikdb check: \(error)")
             return 2
         }

@@ -329,6 +329,13 @@ extension ProcessTests {
             #expect(run.output.contains(#""verified" : false"#) && run.output.contains("NOT VERIFIED"), "\(run.output)")
         }
 
+        @Test(arguments: ["--nodes 0", "--ops 1 --duration 1s", "--unknown", "--compare missing", "--report a"])
+        func rejectedFlagsLeaveOlderReportsUnchanged(flags: String) throws {
+            let run = try CommandShell().run(
+                "echo figures >a; echo page >b; vikbench --json a --report b \(flags) || cat a b")
+            #expect(run.output == "figures\npage\n", "\(run.errors)")
+        }
+
         @Test(.tags(.realTime)) func clientsLeaveASilentNodeBeforeTheFullTimeout() throws {
             let node = try SingleNode()
             let shell = CommandShell(node)

@@ -176,7 +176,8 @@ struct ClusterCommand: ParsableCommand {
 
     mutating func run() throws {
         Interruption.watch()
-        let (plan, output) = try prepare()
+        let plan = try ClusterPlan(self)
+        let output = try ReportOutput(self, plan)
         for warning in plan.target?.warnings ?? [] { printNotice(warning) }
         let results = PartialReport(plan)
         Interruption.onSignal { Self.reportInterruption(results, to: output) }
@@ -193,16 +194,6 @@ struct ClusterCommand: ParsableCommand {
             guard let report = results.take() else { return }
             try output.write(report)
             if let problem = report.problem { throw BenchmarkError(problem) }
-        }
-    }
-
-    private func prepare() throws -> (ClusterPlan, ReportOutput) {
-        do {
-            let plan = try ClusterPlan(self)
-            return (plan, try ReportOutput(self, plan))
-        } catch {
-            OutdatedReports(self).replace(with: "\(error)")
-            throw error
         }
     }
 

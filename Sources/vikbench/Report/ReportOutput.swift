@@ -9,7 +9,7 @@ struct ReportOutput: Sendable {
     private let page: OutputFile?
     private let outdated: OutdatedReports
 
-    /// Throws if a file cannot be used.
+    /// Throws if a file cannot be used, and has then changed none.
     init(_ flags: ClusterCommand, _ plan: ClusterPlan) throws {
         if let path = flags.json, path == flags.report {
             throw ValidationError("--json and --report are both \(path), expected different files")

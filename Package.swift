@@ -186,7 +186,7 @@ let package = Package(
         testTarget("VikCommandLineTests", ["VikCommandLine", "VikNetworkTestSupport"]),
         testTarget("VikClientCommandsTests", ["VikClientCommands"]),
         testTarget("VikNodeCommandsTests", ["VikNodeCommands"]),
-        testTarget("VikBenchTests", ["VikBench"]),
+        testTarget("VikBenchTests", ["VikBench", nioPosix]),
         testTarget("VikLintTests", ["VikLint"]),
         testTarget("SimulationTests", ["VikSimulator", logging]),
         testTarget(

@@ -9,7 +9,7 @@ import NIOCore
 /// client retries a failed operation, and its latency includes all attempts.
 ///
 /// A closed loop creates no task and allocates nothing per operation, so it barely affects the measurement.
-final class ClientLoop<Source: OperationSource> {
+package final class ClientLoop<Source: OperationSource> {
     private struct Client {
         var operation: Operation?
         var started: NIODeadline = .distantPast
@@ -35,7 +35,7 @@ final class ClientLoop<Source: OperationSource> {
     private var lastSuccess: NIODeadline = .distantPast
     private var lastFailure: (time: NIODeadline, cause: String) = (.distantPast, "")
 
-    init(
+    package init(
         _ source: Source, clients: Int, pace: Pace? = nil, _ retries: RetryPolicy, system: any SystemUnderTest,
         eventLoop: any EventLoop, progress: ProgressLine?
     ) {
@@ -51,7 +51,7 @@ final class ClientLoop<Source: OperationSource> {
     }
 
     /// Succeeds once no attempt is in progress, so the next loop can use the same clients.
-    func run() -> EventLoopFuture<Void> {
+    package func run() -> EventLoopFuture<Void> {
         system.completion = { [weak self] client, outcome in self?.completed(client, outcome) }
         began = .now()
         for client in clients.indices { begin(client) }
@@ -77,6 +77,8 @@ final class ClientLoop<Source: OperationSource> {
 
     private func schedule(_ operation: Operation, client: Int, at time: NIODeadline) {
         clients[client].timer = eventLoop.assumeIsolated().scheduleTask(deadline: time) { [self] in
+            // A timer that was due when it was cancelled still fires.
+            guard stopReason == nil else { return }
             clients[client].timer = nil
             if clients[client].firstFailure != nil { system.findLeader() }
             system.perform(operation, client: client)
@@ -115,7 +117,7 @@ final class ClientLoop<Source: OperationSource> {
     }
 
     /// Retires the waiting clients. The others retire when their attempts end.
-    func stop(because reason: String) {
+    package func stop(because reason: String) {
         stopReason = reason
         for client in clients.indices {
             guard let timer = clients[client].timer else { continue }

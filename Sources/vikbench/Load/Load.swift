@@ -1,6 +1,6 @@
 /// The puts and gets of one run. Confined to the clients' event loop.
 package final class Load: OperationSource {
-    let total: Int?
+    package let total: Int?
     private let readPercent: Int
     private let checksEveryPut: Bool
     private let ledger: Ledger

@@ -36,7 +36,7 @@ package struct AttemptFailure: Sendable {
 }
 
 /// The system under test: in-process nodes, or a cluster behind its HTTP API. Confined to the clients' event loop.
-protocol SystemUnderTest: AnyObject, SendableMetatype {
+package protocol SystemUnderTest: AnyObject, SendableMetatype {
     /// Called once for each attempt, never from within ``perform(_:client:)``.
     var completion: (_ client: Int, _ outcome: Outcome) -> Void { get set }
     /// Starts an attempt. A client has at most one in progress.
@@ -46,7 +46,7 @@ protocol SystemUnderTest: AnyObject, SendableMetatype {
 }
 
 /// Supplies the operations of a ``ClientLoop``. Confined to its event loop.
-protocol OperationSource: AnyObject {
+package protocol OperationSource: AnyObject {
     /// The number of operations, for the progress line; nil if there is no limit.
     var total: Int? { get }
     /// The client's next operation, or nil if there is none left.

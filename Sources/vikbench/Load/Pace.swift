@@ -1,7 +1,7 @@
 import NIOCore
 
 /// When the operations of an open loop are due: at even intervals, however late earlier ones were.
-struct Pace {
+package struct Pace {
     private let perSecond: Int
     private var taken: Int = 0
 

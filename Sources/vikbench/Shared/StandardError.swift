@@ -2,7 +2,7 @@ import Glibc
 import VikDB
 
 /// A status line that replaces itself, shown only if standard error is a terminal.
-struct ProgressLine: Sendable {
+package struct ProgressLine: Sendable {
     let label: String
 
     private static let isShown = isatty(STDERR_FILENO) == 1

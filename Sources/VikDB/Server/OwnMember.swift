@@ -177,7 +177,8 @@ extension AddressSource {
                 If only this machine has a new address, run "vikdb add \(nodeName.shellQuoted) \(new)" at a \
                 running member, and start this node with -new-addresses \(address.description.shellQuoted)=\(new); with \
                 TLS, its certificates must name NEW-HOST. If all machines have moved, start all nodes with \
-                -new-addresses. If this is not \(nodeName), start it with its own -node-id
+                -new-addresses. If this is not \(nodeName), start it with its own -node-id. Never start a copy of a \
+                machine that is still a member: it would take that member's place
                 """)
     }
 }

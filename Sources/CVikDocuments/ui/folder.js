@@ -15,6 +15,7 @@ const notice = required('folder-notice');
 
 /** The buttons that act on all keys with the listed prefix. */
 export class FolderActions {
+    /** @type {Uint8Array} */
     #prefix = new Uint8Array();
     #isBusy = false;
 

@@ -1,3 +1,4 @@
+import Foundation
 import Glibc
 import Logging
 import NIOCore
@@ -39,6 +40,23 @@ import VikWire
             try Self.wait("the end of the first one") { clients[0].isClosedByServer }
         }
         #expect(answers == [["200", nil], ["200", nil], ["200", nil]])
+    }
+
+    @Test func stoppedNodesCloseTheirFiles() throws {
+        try withTemporaryDirectory { directory in
+            func openFiles() throws -> [String] {
+                try FileManager.default.contentsOfDirectory(atPath: "/proc/self/fd")
+                    .compactMap { try? FileManager.default.destinationOfSymbolicLink(atPath: "/proc/self/fd/" + $0) }
+                    .filter { $0.contains(URL(filePath: directory).lastPathComponent) }
+            }
+            let nodes = try Self.startCluster(in: directory)
+            defer { extendLifetime(nodes) }
+            _ = try Self.bytesOfOneWrite(valueBytes: 1, in: nodes)
+            #expect(try openFiles() != [])
+            // After a stall, a node may give up on a thread. It then keeps its files.
+            let unfinished = nodes.flatMap { $0.stop() }
+            try poll(for: "closed files") { try openFiles().isEmpty || !unfinished.isEmpty ? () : nil }
+        }
     }
 
     /// - Returns: what the leader had sent for each write by the time it completed.

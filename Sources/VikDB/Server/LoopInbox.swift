@@ -81,6 +81,11 @@ package final class LoopInbox: NodeInbox {
         self.drain.value = drain
     }
 
+    /// Ends the reference cycle between the inbox and its reader. Call this on the loop.
+    func disconnect() {
+        drain.value = nil
+    }
+
     package func post(_ input: NodeInput) {
         let sender = callingLoop
         let notice = state.withLock { state -> Notice? in

@@ -2,6 +2,7 @@ import Glibc
 import Logging
 import NIOCore
 import NIOPosix
+import Synchronization
 import VikNetwork
 import VikNode
 import VikPlatform
@@ -91,9 +92,9 @@ extension Node {
     /// - Returns: the components that did not stop within their time limits. They end only when the process exits.
     @discardableResult
     package func stop() -> [String] {
+        guard let loop = resources.withLock({ $0?.loop }) else { return [] }
         var stop = NodeStop(limit: Self.endLimit)
         transferLeadership()
-        let loop = self.loop
         let eventLoop = nodeGroup.next()
         let lastAnswers = eventLoop.scheduleTask(in: Self.waitLimit) { loop.value.stopWaiting() }
         // Client requests still need the node, so it keeps running until they have all completed.
@@ -111,6 +112,8 @@ extension Node {
         stop.wait(for: api.group, "the API threads")
         if let auditLog = api.auditLog { stop.wait(for: auditLog) }
         if isLoopAlive { stop.wait(for: nodeGroup, "the thread of the node's loop") }
+        // A thread that hangs may still use them.
+        if stop.unfinished.isEmpty { resources.withLock { $0 = nil } }
         return stop.unfinished
     }
 

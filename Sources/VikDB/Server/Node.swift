@@ -1,6 +1,7 @@
 import Logging
 import NIOCore
 import NIOPosix
+import Synchronization
 import VikGateway
 import VikNetwork
 import VikNode
@@ -16,14 +17,14 @@ package final class Node: KeyValueService {
     package let tokens: any TokenDirectory
     package let cutoffs: any HistoryCutoffSource
     package let gatewayMetrics = GatewayMetrics()
-    let stores: StoreIdentity
     let inbox: LoopInbox
     private let board: StatusBoard
     let executor: ThreadExecutor
     package let api: ClientAPI
     private let certificates: CertificatesInUse
     let nodeGroup: MultiThreadedEventLoopGroup
-    let loop: NIOLoopBound<NodeLoop>
+    /// What keeps files open. ``stop()`` releases it, because the gateway never releases the node itself.
+    let resources: Mutex<(stores: StoreIdentity, loop: NIOLoopBound<NodeLoop>)?>
     let ended: EventLoopFuture<StorageError?>
 
     /// How long a stop waits for requests in flight before it closes their connections.
@@ -48,14 +49,13 @@ package final class Node: KeyValueService {
         self.identity = identity
         self.tokens = tokens
         self.cutoffs = cutoffs
-        self.stores = stores
         self.inbox = inbox
         self.board = board
         self.executor = executor
         self.api = api
         self.certificates = certificates
         self.nodeGroup = nodeGroup
-        self.loop = loop
+        resources = Mutex((stores, loop))
         self.ended = ended
     }
 

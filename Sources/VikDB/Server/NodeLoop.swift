@@ -170,6 +170,7 @@ final class NodeLoop: TransportDelegate, NIOScheduledCallbackHandler {
         timer?.cancel()
         timer = nil
         identityCheck?.stop()
+        inbox.disconnect()
         return sender.transport?.close() ?? eventLoop.makeSucceededVoidFuture()
     }
 

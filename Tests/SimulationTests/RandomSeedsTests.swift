@@ -12,6 +12,8 @@ import VikTestSupport
     private static let sampleSize: UInt64 = 12
     /// With fewer seeds, some of the rare events that the simulator counts may never occur.
     private static let seedsForFullCoverage: UInt64 = 220
+    /// Each of these once failed.
+    private static let regressionSeeds: [UInt64] = [285]
 
     private static let repeatedSeeds: [UInt64] =
         Seeds.isExhaustive
@@ -46,7 +48,7 @@ import VikTestSupport
         var coverage = Coverage()
         let http = (1...max(1, count / 5)).map { $0 | Simulation.httpSeeds }
         let availability = (1...max(1, count / 8)).map { $0 | Simulation.availabilitySeeds }
-        let seeds = Array(1...count) + http + availability
+        let seeds = Array(1...count) + Self.regressionSeeds.filter { $0 > count } + http + availability
         let results = Mutex<[(seed: UInt64, coverage: Coverage, violation: String?)]>([])
         DispatchQueue.concurrentPerform(iterations: seeds.count) { position in
             let simulation = Simulation.run(seed: seeds[position])

@@ -9,9 +9,8 @@ import VikWire
 /// A complete run: a fault phase with all checks, a calm phase that proves liveness and durability, and a check of the
 /// client history.
 extension Simulation {
-    /// The key that ``proveMajorityServes()`` writes. It sorts after the clients' keys, so a range delete that is still
-    /// in flight can remove it.
-    static let majorityKey = "majority"
+    /// The key that ``proveMajorityServes()`` writes. It sorts before the clients' keys, where no range delete reaches.
+    private static let probeKey = "a-probe"
 
     /// Far longer than it takes to elect a leader and for the slowest node to catch up.
     static let livenessBound: UInt64 = 15_000_000
@@ -91,7 +90,7 @@ extension Simulation {
                 if case .written? = clients.outcomes[requestID] { return true }
                 guard clients.pending[requestID] == nil else { return false }
             }
-            written = leaderPosition.map { issueWrite([Self.majorityKey], client: .max, at: nodes[$0]) }
+            written = leaderPosition.map { issueWrite([Self.probeKey], client: .max, at: nodes[$0]) }
             return false
         }
         var reads: [Int: UInt64] = [:]
@@ -103,7 +102,7 @@ extension Simulation {
                         if case .served? = clients.outcomes[requestID] { continue }
                         guard clients.pending[requestID] == nil else { return false }
                     }
-                    reads[node.position] = issue(.get(key: Self.majorityKey, .linearizable), client: .max, at: node)
+                    reads[node.position] = issue(.get(key: Self.probeKey, .linearizable), client: .max, at: node)
                     return false
                 }
                 return true

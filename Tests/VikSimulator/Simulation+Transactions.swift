@@ -207,9 +207,7 @@ extension Simulation {
             case .touch: []
             case .increment: preconditionFailure("only HTTP clients send these")
             case .deleteRange(let start, _, _):
-                (clients.keys + [Self.majorityKey])
-                    .filter { !$0.utf8.lexicographicallyPrecedes(start) }
-                    .map { ($0, nil) }
+                clients.keys.filter { !$0.utf8.lexicographicallyPrecedes(start) }.map { ($0, nil) }
             }
         }
     }

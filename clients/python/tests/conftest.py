@@ -28,13 +28,18 @@ def cluster():
 @pytest.fixture(scope="module")
 def secure_cluster(tmp_path_factory):
     """Requires a client certificate."""
-    key_file = shutil.copy(CERTIFICATES / "node.key", tmp_path_factory.mktemp("tls"))
-    os.chmod(key_file, 0o600)
-    flags = ["-tls-cert-file", CERTIFICATES / "node.pem", "-tls-key-file", key_file, "-tls-client-ca-file", AUTHORITY]
+    directory = tmp_path_factory.mktemp("tls")
+    files = {"-tls-cert-file": "node.pem", "-tls-key-file": "node.key", "-tls-client-ca-file": "authority.pem"}
+    flags = []
+    for flag, name in files.items():
+        # Nodes refuse files that another user owns or may write, as those of a checkout often are.
+        copy = shutil.copy(CERTIFICATES / name, directory)
+        os.chmod(copy, 0o600)
+        flags += [flag, copy]
     tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     tls.load_verify_locations(AUTHORITY)
     tls.load_cert_chain(*IDENTITY.values())
-    with Cluster(1, [str(flag) for flag in flags], tls=tls) as cluster:
+    with Cluster(1, flags, tls=tls) as cluster:
         yield cluster
 
 

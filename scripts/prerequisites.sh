@@ -1,35 +1,73 @@
 #!/usr/bin/env bash
-# Checks that this machine has what a task needs, and installs missing packages on Debian.
+# Checks that this machine has what a task needs, and installs missing packages on Debian. It is no error if a
+# package that only some tests use stays missing, because those are then skipped.
 #
 #     scripts/prerequisites.sh TASK                  a target of the Makefile
-#     scripts/prerequisites.sh suite [PROGRAM...]    for a suite that runs these programs
+#     scripts/prerequisites.sh suite [NAME...]       for a suite with these prerequisites
 set -euo pipefail
 
 task=${1:?usage: scripts/prerequisites.sh TASK}
 
-if ! command -v "${SWIFT:-swift}" >/dev/null; then
-    echo "Swift 6.2 or later is needed: see https://www.swift.org/install/linux/" >&2
+readonly swift=${SWIFT:-swift} swift_advice="VikDB needs Swift 6.2 or later: see https://www.swift.org/install/linux/"
+if ! command -v "$swift" >/dev/null; then
+    echo "$swift_advice" >&2
+    exit 1
+fi
+if [[ $("$swift" --version 2>&1) =~ Swift\ version\ ([0-9]+)\.([0-9]+) ]] &&
+    ((BASH_REMATCH[1] * 100 + BASH_REMATCH[2] < 602)); then
+    echo "This is ${BASH_REMATCH[0]}, but $swift_advice" >&2
     exit 1
 fi
 
-# The package of each case of OutsideProgram, in Tests/VikTestSupport.
+# The package of each program among the cases of Prerequisite, in Tests/VikTestSupport.
 declare -rA test_programs=(
     [curl]=curl [git]=git [ip]=iproute2 [jq]=jq [nft]=nftables [nginx]=nginx-light [node]=nodejs [openssl]=openssl
-    [pkill]=procps [prometheus]=prometheus [python3]=python3 [rclone]=rclone
+    [pkill]=procps [prometheus]=prometheus [python3]=python3 [rclone]=rclone [script]=bsdutils
 )
 
-need_test_programs() {
+has_program() { PATH=$PATH:/usr/sbin:/sbin command -v "$1" >/dev/null; }
+
+# Asks a compiler, because the headers may be anywhere in its search path.
+has_header() {
+    local compiler
+    for compiler in clang cc; do
+        if "$compiler" -E -x c - <<<"#include <$1>" >/dev/null 2>&1; then return; fi
+    done
+    [ -e "/usr/include/$1" ]
+}
+
+require_programs() {
     local program
-    for program in "$@"; do
-        PATH=$PATH:/usr/sbin command -v "$program" >/dev/null || packages+=("${test_programs[$program]}")
+    for program in "$@"; do has_program "$program" || packages+=("${test_programs[$program]}"); done
+}
+
+recommend_programs() {
+    local name
+    for name in "$@"; do
+        [ -n "${test_programs[$name]:-}" ] || continue
+        has_program "$name" || optional_packages+=("${test_programs[$name]}")
     done
 }
 
+install_packages() {
+    local as_root=()
+    command -v apt-get >/dev/null || return
+    if [ "$(id -u)" != 0 ]; then
+        command -v sudo >/dev/null || return
+        [ -t 0 ] || sudo -n true 2>/dev/null || return
+        as_root=(sudo)
+    fi
+    echo "Installing $*"
+    "${as_root[@]}" "$(dirname "$0")/install-packages.sh" "$@"
+}
+
 packages=()
-[ -e /usr/include/zlib.h ] || packages+=(zlib1g-dev)
-[ -e /usr/include/libdeflate.h ] || packages+=(libdeflate-dev)
-[ -e /usr/include/openssl/hmac.h ] || packages+=(libssl-dev)
-[[ $task =~ ^(build|suite|test)$ ]] || command -v curl >/dev/null || packages+=(curl)
+optional_packages=()
+has_header zlib.h || packages+=(zlib1g-dev)
+has_header libdeflate.h || packages+=(libdeflate-dev)
+has_header openssl/hmac.h || packages+=(libssl-dev)
+require_programs git
+[[ $task =~ ^(build|suite)$ ]] || require_programs curl
 case $task in
     lint)
         command -v shellcheck >/dev/null || packages+=(shellcheck)
@@ -37,10 +75,15 @@ case $task in
         python3 -c 'import ensurepip, venv' 2>/dev/null || packages+=(python3-venv)
         ;;
     test)
-        python3 -c 'import ensurepip, venv' 2>/dev/null || packages+=(python3-venv)
-        need_test_programs "${!test_programs[@]}"
+        if has_program python3 && python3 -c 'import sys; sys.exit(sys.version_info >= (3, 9))'; then
+            echo "This is $(python3 --version), but the tests need Python 3.9 or later." >&2
+            exit 1
+        fi
+        require_programs python3
+        python3 -c 'import ensurepip, venv' 2>/dev/null || optional_packages+=(python3-venv)
+        recommend_programs "${!test_programs[@]}"
         ;;
-    suite) need_test_programs "${@:2}" ;;
+    suite) recommend_programs "${@:2}" ;;
     api-check | monitoring-check)
         python3 -c 'import ensurepip, venv' 2>/dev/null || packages+=(python3-venv)
         ;;&
@@ -72,33 +115,24 @@ case $task in
         command -v lintian >/dev/null || packages+=(lintian)
         ;;
     install-check | wheel)
-        command -v git >/dev/null || packages+=(git)
         python3 -c 'import ensurepip, venv' 2>/dev/null || packages+=(python3-venv)
         ;;
     container-check)
         command -v buildah >/dev/null || packages+=(buildah)
-        need_test_programs git ip openssl pkill
+        require_programs ip openssl
         ;&
-    deb-check)
-        PATH=$PATH:/usr/sbin command -v debootstrap >/dev/null || packages+=(debootstrap)
-        command -v python3 >/dev/null || packages+=(python3)
+    deb-check | fresh-system-check)
+        has_program debootstrap || packages+=(debootstrap)
+        require_programs pkill python3
         ;;
     instruction-check) command -v valgrind >/dev/null || packages+=(valgrind) ;;
     monitoring-check) command -v promtool >/dev/null || packages+=(prometheus) ;;
 esac
-[ ${#packages[@]} -gt 0 ] || exit 0
 
-if ! command -v apt-get >/dev/null; then
-    echo "Please install what Debian calls ${packages[*]}, then try again." >&2
+if [ ${#packages[@]} -gt 0 ] && ! install_packages "${packages[@]}"; then
+    echo "Please install the missing packages, then try again. On Debian: apt-get install ${packages[*]}" >&2
     exit 1
 fi
-if [ "$(id -u)" = 0 ]; then
-    as_root=()
-elif command -v sudo >/dev/null && { [ -t 0 ] || sudo -n true 2>/dev/null; }; then
-    as_root=(sudo)
-else
-    echo "Please install the missing packages, then try again: apt-get install ${packages[*]}" >&2
-    exit 1
+if [ ${#optional_packages[@]} -gt 0 ] && ! install_packages "${optional_packages[@]}"; then
+    echo "Some tests will be skipped. They need what Debian calls ${optional_packages[*]}." >&2
 fi
-echo "Installing ${packages[*]}"
-"${as_root[@]}" "$(dirname "$0")/install-packages.sh" "${packages[@]}"

@@ -7,7 +7,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 
 binaries=$(realpath -m "${VIKDB_BINARIES:-.build/release}")
-readonly binaries tools=$PWD/.build-python-client
+readonly binaries tools=$PWD/.build-python-client client=${VIKDB_PYTHON_CLIENT:-clients/python}
 # Otherwise the tests would quietly use a `vikdb` that is installed on this machine.
 if [ ! -x "$binaries/vikdb" ]; then
     echo "There is no $binaries/vikdb: run make build first." >&2
@@ -17,5 +17,7 @@ fi
 scripts/python-tools.sh "$tools" h11==0.16.0 pytest==9.2.0 \
     fastapi==0.162.5 gevent==26.9.0 gunicorn==27.0.1 uvicorn==0.54.0
 
-cd "${VIKDB_PYTHON_CLIENT:-clients/python}"
-PATH=$binaries:$PATH:/usr/sbin PYTHONPATH=$PWD/src exec "$tools/bin/python" -m pytest --quiet "$@"
+# shellcheck source=scripts/test-environment.sh
+source scripts/test-environment.sh
+cd "$client"
+PATH=$binaries:$PATH PYTHONPATH=$PWD/src exec "$tools/bin/python" -m pytest --quiet "$@"

@@ -6,22 +6,25 @@ lowest priority. Tests that are marked as needing real time run last, each in a 
 fails during a measured stall, it runs once more. With CI=true, a skipped test is a failure.
 """
 
+from __future__ import annotations
+
 import argparse
 import dataclasses
 import os
 import re
-import shlex
 import signal
 import sys
 import time
+from collections import Counter
 
-from runner.jobs import Job, Kind, in_starting_order, list_swift_tests, python_jobs, swift_jobs
+from runner.counts import Counts
+from runner.jobs import Job, Kind, in_starting_order, list_swift_tests, python_jobs, python_test_functions, swift_jobs
 from runner.process import JobProcess, Result
 from runner.stalls import Freezer, StallMonitor, own_cgroup
 
 
 class Scheduler:
-    def __init__(self, jobs: list[Job], stall_seed: int | None, is_verbose: bool) -> None:
+    def __init__(self, jobs: list[Job], skipped: Counter[str], stall_seed: int | None, is_verbose: bool) -> None:
         self._pending = in_starting_order(jobs)
         self._stall_seed = stall_seed
         self._is_verbose = is_verbose
@@ -30,7 +33,7 @@ class Scheduler:
         self._max_seconds = float(os.environ.get("VIK_TEST_SECONDS", 1800))
         self._monitor = StallMonitor()
         self._running: list[JobProcess] = []
-        self._test_count = 0
+        self._counts = Counts(skipped=skipped)
         self._failed: list[str] = []
         self._reruns: list[str] = []
         self._is_interrupted = False
@@ -53,11 +56,21 @@ class Scheduler:
         finally:
             for process in self._running:
                 process.finish()
+        if self._counts.skipped and os.environ.get("CI") == "true":
+            self._failed.append("CI=true allows no skipped test")
+        self._print_summary(time.monotonic() - began)
+        return 1 if self._failed else 0
+
+    def _print_summary(self, seconds: float) -> None:
         if self._reruns:
             print("\nRan a second time after a stall: " + ", ".join(self._reruns))
-        outcome = "FAILED: " + ", ".join(self._failed) if self._failed else "passed"
-        print(f"\nTest run with {self._test_count} tests in {time.monotonic() - began:.0f} s {outcome}")
-        return 1 if self._failed else 0
+        if self._counts.skipped:
+            print("\nSkipped tests:")
+            for reason, count in self._counts.skipped.most_common():
+                print(f"{count:6}  {reason}")
+            print('To run them, see "Skipped tests" in docs/testing.md.')
+        problem = "FAILED: " + ", ".join(self._failed) if self._failed else ""
+        print(f"\nAfter {seconds:.0f} s: {describe(self._counts, problem)}")
 
     def _interrupt(self, number: int, frame: object) -> None:
         """Only sets a flag, because an exception could cut a cleanup short and leave processes frozen."""
@@ -75,7 +88,8 @@ class Scheduler:
             return False
         # Waiting for a core does not count as a stall, so fewer of these run at once.
         real_time_jobs = max(1, self._max_jobs // 2)
-        limits = {Kind.COMPUTING: self._cores, Kind.WAITING: self._max_jobs, Kind.REAL_TIME: real_time_jobs}
+        computing_jobs = min(self._cores, self._max_jobs)
+        limits = {Kind.COMPUTING: computing_jobs, Kind.WAITING: self._max_jobs, Kind.REAL_TIME: real_time_jobs}
         return running.count(kind) < limits[kind]
 
     def _freezer_for(self, job: Job) -> Freezer | None:
@@ -97,32 +111,35 @@ class Scheduler:
     def _record(self, job: Job, result: Result, stall: float) -> None:
         may_run_again = job.kind is Kind.REAL_TIME and stall > 0 and not job.is_rerun
         if not result.problem:
-            outcome = "passed"
-            self._test_count += result.test_count
+            problem = ""
+            self._counts.add(result.counts)
         elif may_run_again:
-            outcome = "failed, but needs real time and will run once more"
+            problem = "failed, but needs real time and will run once more"
             self._reruns.append(job.name)
             self._pending.append(dataclasses.replace(job, is_rerun=True))
         else:
-            outcome = f"FAILED, {result.problem}"
-            self._test_count += result.test_count
+            problem = f"FAILED, {result.problem}"
+            self._counts.add(result.counts)
             self._failed.append(job.name)
         if self._is_verbose:
             print(result.output, end="")
-        else:
-            for line in result.failure_report() if result.problem else result.skipped:
-                print(line)
+        elif result.problem:
+            print("\n".join(result.failure_report()))
         times = f"{result.seconds:6.1f} s {result.cpu_seconds:6.1f} s CPU"
-        count = f"{result.test_count} tests, " if job.summary else ""
         note = f" (longest stall: {stall:.1f} s)" if stall else ""
-        print(f"{times}  {job.name}: {count}{outcome}{note}", flush=True)
+        print(f"{times}  {job.name}: {describe(result.counts, problem)}{note}", flush=True)
+
+
+def describe(counts: Counts, problem: str) -> str:
+    skipped = f", {counts.skipped_total} skipped" if counts.skipped else ""
+    return f"{counts.ran} ran{skipped}, {problem}" if problem else f"{counts.ran} passed{skipped}"
 
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("program", help="the path of VikDBPackageTests.xctest")
     parser.add_argument("--pytest", metavar="SCRIPT", help="also run the Python tests, with this script")
-    parser.add_argument("--check", action="append", default=[], metavar="COMMAND", help="also run this command")
+    parser.add_argument("--skip-python", metavar="REASON", help="report the Python tests as skipped")
     parser.add_argument("--only", default="", metavar="REGEX", help="run only the suites that match")
     parser.add_argument("--skip", default="^$", metavar="REGEX", help="leave out the suites that match")
     parser.add_argument("--stalls", type=int, metavar="SEED", help="freeze each job for 0.3 to 3 s at seeded moments")
@@ -136,11 +153,15 @@ def main() -> int:
     jobs = swift_jobs(options.program, tests)
     if options.pytest:
         jobs += [job for job in python_jobs(options.pytest) if is_selected(job.name)]
-    if not jobs:
+    skipped: Counter[str] = Counter()
+    if options.skip_python:
+        for file, count in python_test_functions().items():
+            if is_selected(file):
+                skipped[options.skip_python] += count
+    if not jobs and not skipped:
         print("No test matches.", file=sys.stderr)
         return 1
-    jobs += [Job(check, Kind.COMPUTING, shlex.split(check)) for check in options.check]
-    return Scheduler(jobs, options.stalls, options.verbose).run()
+    return Scheduler(jobs, skipped, options.stalls, options.verbose).run()
 
 
 if __name__ == "__main__":

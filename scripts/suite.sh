@@ -45,7 +45,12 @@ export VIKDB_TEST_TARGETS
 products=(VikDBPackageTests)
 if [[ $VIKDB_TEST_TARGETS == *ProcessTests* ]]; then products+=(vikdb vikbench); fi
 # `swift test` itself would build every program.
-for product in "${products[@]}"; do "$swift" build --no-color-diagnostics --product "$product"; done
+for product in "${products[@]}"; do
+    "$swift" build --build-system native --no-color-diagnostics --product "$product"
+done
+
+# shellcheck source=scripts/test-environment.sh
+source scripts/test-environment.sh
 
 # Swift Testing's exit status if its filter leaves no test.
 readonly no_tests=69

@@ -7,4 +7,6 @@ cd "$(dirname "$0")/.."
 
 earlier=$(scripts/earlier-build.sh "$@")
 scripts/swift-build.sh --build-tests
+# shellcheck source=scripts/test-environment.sh
+source scripts/test-environment.sh
 VIK_OLD_VIKDB=$earlier/vikdb scripts/run-tests.py .build/release/VikDBPackageTests.xctest --only /UpgradeTests

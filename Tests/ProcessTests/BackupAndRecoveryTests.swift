@@ -61,8 +61,8 @@ extension ProcessTests {
                 "/bin/sh",
                 [
                     "-c",
-                    "cd \(directory.path) && \(Program.vikdb) backup \(name) -endpoints 127.0.0.1:\(node.process.apiPort) "
-                        + "| cat >copy && \(Program.vikdb) backup -verify copy",
+                    "cd \(directory.path) && \(Program.vikdb.shellQuoted) backup \(name) -endpoints 127.0.0.1:\(node.process.apiPort) "
+                        + "| cat >copy && \(Program.vikdb.shellQuoted) backup -verify copy",
                 ])
             #expect(run.exit == .code(0), "\(run.errors)")
         }

@@ -7,7 +7,7 @@ extension ProcessTests {
     @Suite struct ClusterSecretFileTests {
         /// Creates a secret as `vikdb secret -help` describes.
         private func makeSecret(_ path: String) throws {
-            let run = try Finished("/bin/sh", ["-c", "umask 077; \(Program.vikdb) secret > \(path)"])
+            let run = try Finished("/bin/sh", ["-c", "umask 077; \(Program.vikdb.shellQuoted) secret > \(path)"])
             #expect(run.exit == .code(0) && run.errors.isEmpty)
         }
 
@@ -20,7 +20,7 @@ extension ProcessTests {
             #expect(runs[0].output != runs[1].output)
             let help = try Finished(Program.vikdb, ["secret", "-help"])
             #expect(help.output.contains("umask 077; vikdb secret > cluster.secret"))
-            let full = try Finished("/bin/sh", ["-c", "\(Program.vikdb) secret > /dev/full"])
+            let full = try Finished("/bin/sh", ["-c", "\(Program.vikdb.shellQuoted) secret > /dev/full"])
             #expect(full.exit == .code(1) && full.errors.hasPrefix("vikdb: standard output: "))
         }
 
@@ -38,7 +38,7 @@ extension ProcessTests {
             let path = directory.path + "/secret"
             let made = try Finished(
                 "/bin/sh",
-                ["-c", "cd \(directory.path); umask 077; vikdb() { \(Program.vikdb) \"$@\"; }; \(command)"])
+                ["-c", "cd \(directory.path); umask 077; vikdb() { \(Program.vikdb.shellQuoted) \"$@\"; }; \(command)"])
             #expect(made.exit == .code(0))
             let run = try Finished(
                 Program.vikdb,

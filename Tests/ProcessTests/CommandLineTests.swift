@@ -123,17 +123,18 @@ extension ProcessTests {
             func shell(_ script: String) throws -> Finished {
                 let endpoints = "VIKDB_ENDPOINTS= http://127.0.0.1:\(node.apiPort)/ "
                 return try Finished(
-                    "/usr/bin/env", [endpoints, "/bin/sh", "-c", "cd \(directory.path); \(script)", Program.vikdb])
+                    "/usr/bin/env",
+                    ["-C", directory.path, endpoints, "/bin/sh", "-c", "PATH=$0:$PATH; " + script, Program.directory])
             }
-            #expect(try shell("printf 'a\\0b' | $0 put now -").exit == .code(0))
+            #expect(try shell("printf 'a\\0b' | vikdb put now -").exit == .code(0))
             #expect(try Self.run(node, "get", "now", "-output", "hex").output == "610062\n")
-            #expect(try shell("printf - | $0 put dash -").exit == .code(0))
+            #expect(try shell("printf - | vikdb put dash -").exit == .code(0))
             #expect(try Self.run(node, "get", "dash").output == "-\n")
 
-            let copied = try shell("$0 scan -output json >keys; $0 delete -prefix now; $0 import keys")
+            let copied = try shell("vikdb scan -output json >keys; vikdb delete -prefix now; vikdb import keys")
             #expect(copied.output == "1\nimported 2 keys\n", "\(copied.errors)")
             #expect(try Self.run(node, "get", "now", "-output", "hex").output == "610062\n")
-            let keysAlone = try shell("$0 scan -output json -keys-only | $0 import -")
+            let keysAlone = try shell("vikdb scan -output json -keys-only | vikdb import -")
             #expect(keysAlone.exit == .code(1) && keysAlone.errors.contains("line 1: \"value\" is missing"))
         }
 
@@ -162,7 +163,7 @@ extension ProcessTests {
             let single = try SingleNode()
             let directory = TemporaryDirectory()
             defer { extendLifetime((single, directory)) }
-            let backup = "\(Program.vikdb) backup \(directory.path)/backup"
+            let backup = "\(Program.vikdb.shellQuoted) backup \(directory.path)/backup"
             let run = try Finished(
                 "/bin/sh",
                 ["-c", "\(backup) -endpoints 127.0.0.1:\(single.process.apiPort) >&- && \(backup) -verify"])

@@ -5,7 +5,7 @@ import VikTestSupport
 
 extension ProcessTests {
     /// `vikdb backup -follow`, and restores from its archives.
-    @Suite(.needs(.curl, .python3, .rclone)) struct ContinuousBackupTests {
+    @Suite(.needs(.curl, .python3)) struct ContinuousBackupTests {
         private static let follow = "exec vikdb backup -follow -interval 1s "
 
         private static func metric(_ name: String, of node: NodeProcess) -> Int? {
@@ -108,7 +108,7 @@ extension ProcessTests {
             #expect(Set(try Self.export("archive -from \(former.prefix(8))", shell).keys) == keys)
         }
 
-        @Test(arguments: ["archive", "rclone::local:'an archive; $(touch x)'"])
+        @Test(.needs(.rclone), arguments: ["archive", "rclone::local:'an archive; $(touch x)'"])
         func aRestoreStopsAtAVersionOrTime(archive: String) throws {
             let single = try SingleNode()
             defer { extendLifetime(single) }
@@ -161,7 +161,7 @@ extension ProcessTests {
             #expect(try shell.run("vikdb status").output.contains("the oldest write that it lacks is"))
         }
 
-        @Test func failedUploadIsLoggedAndNeverReportedAsArchived() throws {
+        @Test(.needs(.rclone)) func failedUploadIsLoggedAndNeverReportedAsArchived() throws {
             let single = try SingleNode()
             defer { extendLifetime(single) }
             let node = single.process
@@ -279,7 +279,7 @@ extension ProcessTests {
             #expect(archiver.errors.contains("not a VikDB response (404)"), "\(archiver.errors)")
         }
 
-        @Test func fileThatCannotBeDecryptedIsCalledDamaged() throws {
+        @Test(.needs(.rclone)) func fileThatCannotBeDecryptedIsCalledDamaged() throws {
             let single = try SingleNode()
             defer { extendLifetime(single) }
             let node = single.process
@@ -318,7 +318,7 @@ extension ProcessTests {
             #expect(seconds >= 58 - age)
         }
 
-        @Test func exportSurvivesDownloadsThatFailOrBreakOff() throws {
+        @Test(.needs(.rclone)) func exportSurvivesDownloadsThatFailOrBreakOff() throws {
             let single = try SingleNode()
             defer { extendLifetime(single) }
             let node = single.process
@@ -343,17 +343,19 @@ extension ProcessTests {
             #expect(run.output == "1\n" && !run.errors.contains("without it"), "\(run.errors)")
         }
 
-        @Test(arguments: [
-            ("PATH=/nowhere $(command -v vikdb) backup -follow rclone:s3:bucket", 2, "rclone is not installed"),
-            ("RCLONE_CONFIG=none vikdb backup -follow rclone:unknown:bucket", 2, "config file"),
-            ("vikdb backup -follow s3://bucket", 2, "rclone:REMOTE:PATH"),
-            ("vikdb backup -list rclone:bucket", 2, "rclone:REMOTE:PATH"),
-            ("vikdb backup -list .", 2, "no backups"),
-            ("touch file; vikdb restore file -at 5", 2, "are for archives"),
-            ("vikdb backup file -keep 1d", 64, "are for -follow"),
-            ("vikdb backup -follow archive -keep 14", 64, "a unit"),
-            ("vikdb backup -follow -verify archive", 64, "only one of"),
-        ])
+        @Test(
+            .needs(.rclone),
+            arguments: [
+                ("PATH=/nowhere \"$(command -v vikdb)\" backup -follow rclone:s3:bucket", 2, "rclone is not installed"),
+                ("RCLONE_CONFIG=none vikdb backup -follow rclone:unknown:bucket", 2, "config file"),
+                ("vikdb backup -follow s3://bucket", 2, "rclone:REMOTE:PATH"),
+                ("vikdb backup -list rclone:bucket", 2, "rclone:REMOTE:PATH"),
+                ("vikdb backup -list .", 2, "no backups"),
+                ("touch file; vikdb restore file -at 5", 2, "are for archives"),
+                ("vikdb backup file -keep 1d", 64, "are for -follow"),
+                ("vikdb backup -follow archive -keep 14", 64, "a unit"),
+                ("vikdb backup -follow -verify archive", 64, "only one of"),
+            ])
         func misuseGetsAMessageThatNamesTheCause(command: String, status: Int32, message: String) throws {
             let run = try CommandShell(endpoints: ["127.0.0.1:\(Ports.take())"]).run(command)
             #expect(run.exit == .code(status) && run.errors.contains(message), "\(run.errors)")

@@ -4,7 +4,7 @@ import VikTestSupport
 
 extension ProcessTests {
     /// The same small cluster in each environment that people run VikDB in.
-    @Suite(.needs(.curl, .ip), .enabled(if: NetworkNamespaces.isWanted, "network namespaces need root"))
+    @Suite(.needs(.curl, .ip, .ipv6, .namespaces, .virtualNetwork))
     struct DeploymentEnvironmentTests {
         private static let environments: [Surroundings] = Repetitions.choose(
             sample: [.withoutIPv6, .lateNames, .firstProcess, .movedClocks], exhaustive: Surroundings.allCases)

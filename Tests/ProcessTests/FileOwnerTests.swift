@@ -4,7 +4,7 @@ import VikTestSupport
 
 extension ProcessTests {
     /// Commands that root runs on the files of a service, which runs as another user.
-    @Suite(.enabled(if: NetworkNamespaces.isWanted, "changing users needs root")) struct FileOwnerTests {
+    @Suite(.needs(.otherUsers)) struct FileOwnerTests {
         private static let user = 65_534
         /// The user may be unable to reach the build directory, so the program is passed as a descriptor.
         private static let asService =

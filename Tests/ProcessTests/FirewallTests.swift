@@ -4,7 +4,7 @@ import VikTestSupport
 
 extension ProcessTests {
     /// What the commands report when a firewall blocks one node's connections to another.
-    @Suite(.needs(.ip, .nft), .enabled(if: NetworkNamespaces.isWanted, "network namespaces need root"))
+    @Suite(.needs(.ip, .nft, .virtualNetwork, .packetFilter))
     struct FirewallTests {
         private static let replicationPort = 8081
         /// The manual's promise. An idle link takes about half of it.

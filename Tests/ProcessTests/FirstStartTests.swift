@@ -4,10 +4,10 @@ import VikTestSupport
 
 extension ProcessTests {
     /// First starts in which the environment does not quite match the founders' flags.
-    @Suite(.needs(.ip)) struct FirstStartTests {
+    @Suite struct FirstStartTests {
         /// Debian's installer and cloud-init map each machine's own name to 127.0.1.1, while other machines resolve it
         /// to its real address.
-        @Test(.enabled(if: NetworkNamespaces.isWanted, "network namespaces need root"))
+        @Test(.needs(.ip, .virtualNetwork))
         func clusterFormsWhenEachHostResolvesItsOwnNameToLoopback() throws {
             let network = try NetworkNamespaces(3)
             defer { extendLifetime(network) }

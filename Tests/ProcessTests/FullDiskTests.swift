@@ -4,7 +4,7 @@ import VikTestSupport
 
 extension ProcessTests {
     /// A node on a small, dedicated file system in a private mount namespace.
-    @Suite(.enabled(if: NetworkNamespaces.isWanted, "mount namespaces need root")) struct FullDiskTests {
+    @Suite(.needs(.namespaces)) struct FullDiskTests {
         private static func node(_ options: String, in directory: TemporaryDirectory) throws -> NodeProcess {
             let node = NodeProcess(
                 nodeName: "node", apiPort: Ports.take(), directory: directory.path + "/node",

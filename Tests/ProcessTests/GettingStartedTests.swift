@@ -4,7 +4,7 @@ import VikTestSupport
 
 extension ProcessTests {
     /// Runs the commands that a new user reads first, against three nodes on free ports.
-    @Suite(.needs(.curl)) struct GettingStartedTests {
+    @Suite(.needs(.curl, .script)) struct GettingStartedTests {
         /// The part of a page under one heading.
         private struct Section {
             let title: String

@@ -4,7 +4,7 @@ import VikTestSupport
 
 extension ProcessTests {
     /// `vikdb history`, `diff` and `undo`, and history in `VikClient`.
-    @Suite(.needs(.curl), .ownThreads) struct HistoryCommandTests {
+    @Suite(.needs(.curl, .script), .ownThreads) struct HistoryCommandTests {
         @Test func undoRestoresAPrefixAndCanBeUndone() throws {
             let node = try SingleNode()
             defer { extendLifetime(node) }

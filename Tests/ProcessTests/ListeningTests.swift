@@ -5,19 +5,18 @@ import VikTestSupport
 
 extension ProcessTests {
     /// Nodes on systems where listening and accepting behave unusually.
-    @Suite(.needs(.curl, .ip)) struct ListeningTests {
+    @Suite(.needs(.curl)) struct ListeningTests {
         /// Without a host, a node listens on all available interfaces. Here there is only an IPv4 address, as in a
         /// container. One case has no IPv6 at all, and the other has IPv6-only sockets.
         @Test(
-            .enabled(if: NetworkNamespaces.isWanted, "a network of its own needs root"),
+            .needs(.ip, .ipv6, .virtualNetwork),
             arguments: ["VIK_WITHOUT_IPV6=1", "VIK_WITH_IPV6=1"])
         func defaultAddressAcceptsIPv4WhateverTheIPv6Support(variable: String) throws {
             let system = try OddSystem()
             defer { extendLifetime(system) }
             let script = """
-                ip=$(PATH=$PATH:/usr/sbin:/sbin command -v ip)
-                $ip link set lo up && $ip link add v0 type veth peer name v1 && $ip addr add 198.18.0.1/24 dev v0 \
-                && $ip link set v0 up && echo 1 >/proc/sys/net/ipv6/conf/all/disable_ipv6 \
+                ip link set lo up && ip link add v0 type veth peer name v1 && ip addr add 198.18.0.1/24 dev v0 \
+                && ip link set v0 up && echo 1 >/proc/sys/net/ipv6/conf/all/disable_ipv6 \
                 && echo 1 >/proc/sys/net/ipv6/bindv6only || exit 99
                 "$@" & node=$!
                 trap 'kill -9 $node' EXIT

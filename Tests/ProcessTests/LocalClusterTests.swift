@@ -4,7 +4,7 @@ import VikTestSupport
 
 extension ProcessTests {
     /// The script behind `make run`, on custom ports and in a directory with a space in its name.
-    @Suite(.needs(.curl)) struct LocalClusterTests {
+    @Suite(.needs(.curl, .script)) struct LocalClusterTests {
         private final class Checkout {
             let directory = TemporaryDirectory()
             let path: String

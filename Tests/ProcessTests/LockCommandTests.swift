@@ -15,7 +15,7 @@ extension ProcessTests {
             let node = try SingleNode()
             defer { extendLifetime(node) }
             let endpoints = "127.0.0.1:\(node.process.apiPort)"
-            let script = "\(Program.vikdb) get leader -endpoints \(endpoints)"
+            let script = "\(Program.vikdb.shellQuoted) get leader -endpoints \(endpoints)"
             let run = try Finished(Program.vikdb, Self.lock(endpoints, ["-value", "10.0.0.7", "-keep", "1h"], script))
             #expect(run.output.hasPrefix("10.0.0.7"), "\(run.errors)")
             #expect(try node.process.client().request("GET", "/raw/leader").body == Array("10.0.0.7".utf8))
@@ -41,7 +41,7 @@ extension ProcessTests {
                 """
             let endpoints = cluster.nodes.map { "127.0.0.1:\($0.apiPort)" }.joined(separator: ",")
             let arguments = Self.lock(endpoints, [], "\"$SCRIPT\"", ttl: 5)
-            let program = (["exec", Program.vikdb] + arguments).joined(separator: " ")
+            let program = (["exec", Program.vikdb.shellQuoted] + arguments).joined(separator: " ")
             let shells = try (0..<3).map { number in
                 try ChildProcess(
                     "/bin/sh",
@@ -138,7 +138,7 @@ extension ProcessTests {
             let single = try SingleNode()
             defer { extendLifetime(single) }
             let endpoint = "127.0.0.1:\(single.process.apiPort)"
-            let script = "\(Program.vikdb) put leader halfway -keep-ttl -endpoints \(endpoint); sleep 0.5"
+            let script = "\(Program.vikdb.shellQuoted) put leader halfway -keep-ttl -endpoints \(endpoint); sleep 0.5"
             let run = try Finished(Program.vikdb, Self.lock(endpoint, ["-keep", "60"], script))
             #expect(run.exit == .code(0) && run.errors.isEmpty, "\(run.errors)")
             #expect(try single.process.client().request("GET", "/raw/leader").status == 200)

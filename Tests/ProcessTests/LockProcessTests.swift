@@ -17,7 +17,7 @@ extension ProcessTests {
         private static let promptly: Double = 30
 
         private func lockCommand(ttl: Int) -> [String] {
-            [Program.vikdb, "lock", "job", "-ttl", "\(ttl)", "-endpoints", "127.0.0.1:\(node.process.apiPort)", "--"]
+            ["vikdb", "lock", "job", "-ttl", "\(ttl)", "-endpoints", "127.0.0.1:\(node.process.apiPort)", "--"]
         }
 
         private func start(_ script: String, _ hasTerminal: Bool, with wrapper: [String]? = nil) throws -> ShellSession
@@ -215,7 +215,7 @@ extension ProcessTests {
             #expect(outputs.dropFirst().allSatisfy { $0 == outputs[0] }, "\(outputs)")
         }
 
-        @Test(.enabled(if: NetworkNamespaces.isWanted, "needs root"))
+        @Test(.needs(.namespaces))
         func waiterThatIsPID1ExitsOnSIGTERM() throws {
             _ = try node.process.client().request("PUT", "/raw/job", body: "someone")
             let session = try start("exec unshare --pid --fork --kill-child --mount-proc $LOCK touch ran", false)
@@ -227,7 +227,7 @@ extension ProcessTests {
         }
 
         /// Without CAP_KILL, root may not signal another user's process, just as a user may not signal one under sudo.
-        @Test(.enabled(if: NetworkNamespaces.isWanted, "needs root"))
+        @Test(.needs(.otherUsers))
         func aProcessThatCannotBeKilledIsReported() throws {
             let session = try start(
                 "exec setpriv --bounding-set -kill $LOCK sh -c 'setpriv --reuid 65534 sleep 600 & note other $!; wait'",

@@ -4,7 +4,7 @@ import VikTestSupport
 
 extension ProcessTests {
     /// Membership changes and leadership transfers, requested over HTTP.
-    @Suite(.needs(.curl, .ip)) struct MembershipTests {
+    @Suite(.needs(.curl)) struct MembershipTests {
         /// With these flags, a write that waits for an election timeout takes longer than ``maxTransferGap``.
         private static let slowElections: [String] = ["-election-timeout", "5000-6000"]
         /// The longest time without writes, in seconds, that a leadership transfer may cause.
@@ -339,7 +339,7 @@ extension ProcessTests {
         }
 
         /// Without `-admin-addr`, only callers on the node's own machine can change the cluster.
-        @Test(.enabled(if: NetworkNamespaces.isWanted, "network namespaces need root"))
+        @Test(.needs(.ip, .virtualNetwork))
         func remoteClientsCannotChangeTheClusterByDefault() throws {
             let network = try NetworkNamespaces(1)
             defer { extendLifetime(network) }

@@ -4,7 +4,7 @@ import VikTestSupport
 
 extension ProcessTests {
     /// The procedures of docs/operations.md for one machine that has a new address, in a cluster with HTTPS.
-    @Suite(.needs(.ip), .enabled(if: NetworkNamespaces.isWanted, "network namespaces need root"))
+    @Suite(.needs(.ip, .virtualNetwork))
     struct MovedMemberTests {
         /// Three nodes on machines 0 to 2, which hold the key `a`. The third has stopped, and machine 3 is free.
         private final class Cluster {

@@ -4,7 +4,7 @@ import VikTestSupport
 
 extension ProcessTests {
     /// Three nodes with separate addresses, as on three machines, and a network that can fail.
-    @Suite(.needs(.ip), .enabled(if: NetworkNamespaces.isWanted, "network namespaces need root"))
+    @Suite(.needs(.ip, .virtualNetwork))
     struct MultiMachineTests {
         @Test func partitionedLeaderIsReplacedAndCatchesUpAfterHealing() throws {
             let network = try NetworkNamespaces(3)

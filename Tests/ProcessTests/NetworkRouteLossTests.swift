@@ -5,7 +5,7 @@ import VikTestSupport
 extension ProcessTests {
     /// Three nodes with separate addresses lose routes to each other, as they might through fencing, a firewall or a
     /// routing daemon.
-    @Suite(.needs(.ip), .enabled(if: NetworkNamespaces.isWanted, "network namespaces need root"))
+    @Suite(.needs(.ip, .virtualNetwork))
     struct NetworkRouteLossTests {
         enum Direction: String, CaseIterable {
             case into, outOf, both

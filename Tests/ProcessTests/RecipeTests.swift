@@ -41,7 +41,7 @@ extension ProcessTests {
             let script = blocks.map(\.script).joined(separator: "echo '\(mark)'\n")
                 .replacing("localhost:8080", with: "127.0.0.1:\(port)")
             let environment = """
-                ln -s \(Program.vikdb) .; PATH=$PWD:$PATH:/usr/sbin; export VIKDB_ENDPOINTS=127.0.0.1:\(port)
+                ln -s \(Program.vikdb.shellQuoted) .; PATH=$PWD:$PATH; export VIKDB_ENDPOINTS=127.0.0.1:\(port)
                 export XDG_STATE_HOME=$PWD/state
 
                 """

@@ -4,7 +4,7 @@ import VikTestSupport
 
 extension ProcessTests {
     /// How graceful restarts affect clients.
-    @Suite(.needs(.nginx)) struct RestartTests {
+    @Suite struct RestartTests {
         /// Clients that write continuously, each over a keep-alive connection.
         private struct Load {
             let answers = Shared(0)
@@ -55,7 +55,7 @@ extension ProcessTests {
             }
         }
 
-        @Test func outageBehindAProxyExitsAsUnavailable() throws {
+        @Test(.needs(.nginx)) func outageBehindAProxyExitsAsUnavailable() throws {
             let cluster = ClusterProcess()
             try cluster.start()
             let proxy = try NginxProxy(before: cluster)
@@ -70,7 +70,7 @@ extension ProcessTests {
         }
 
         /// A rolling restart is invisible to a proxy's clients, even though all are routed to the same node.
-        @Test(.tags(.realTime)) func rollingRestartFailsNoRequestBehindAProxy() throws {
+        @Test(.needs(.nginx), .tags(.realTime)) func rollingRestartFailsNoRequestBehindAProxy() throws {
             let cluster = ClusterProcess(flags: ["-forward-writes"] + ClusterProcess.stableLeaderFlags)
             defer { extendLifetime(cluster) }
             try cluster.start()

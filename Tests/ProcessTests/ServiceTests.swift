@@ -91,7 +91,7 @@ extension ProcessTests {
         }
 
         /// The first process of a container inherits orphans, and signals have no default action for it.
-        @Test(.enabled(if: NetworkNamespaces.isWanted, "a namespace for processes needs root"))
+        @Test(.needs(.namespaces))
         func nodeAsPID1ReapsOrphansAndExitsOnASecondSignal() throws {
             let directory = TemporaryDirectory()
             defer { extendLifetime(directory) }

@@ -4,7 +4,7 @@ import VikTestSupport
 
 extension ProcessTests {
     /// `vikdb setup` as an operator uses it: as root, on separate machines behind firewalls.
-    @Suite(.needs(.curl, .ip, .nft, .openssl), .enabled(if: NetworkNamespaces.isWanted, "network namespaces need root"))
+    @Suite(.needs(.curl, .ip, .nft, .openssl, .virtualNetwork, .packetFilter, .otherUsers))
     struct SetupMachineTests {
         private static let finish = "vikdb setup finish prod -timeout 100s"
 

@@ -11,7 +11,8 @@ extension ProcessTests {
             defer { extendLifetime(directory) }
             let backup = Fixtures.folder("backup-1").path + "/small.vik"
             func run(_ command: String, _ output: String) throws -> Finished {
-                try Finished("/bin/bash", ["-c", "cd \(directory.path) && \(Program.vikdb) \(command) \(output)"])
+                try Finished(
+                    "/bin/bash", ["-c", "cd \(directory.path) && \(Program.vikdb.shellQuoted) \(command) \(output)"])
             }
             let flags = "-wal-path wal -sstable-dir sstables"
             #expect(try run("restore \(backup) \(flags)", "").exit == .code(0))

@@ -203,7 +203,7 @@ extension ProcessTests {
             #expect(access(directory.path + "/x", F_OK) != 0, "nothing is created")
         }
 
-        @Test(.enabled(if: NetworkNamespaces.isWanted, "mounting a file system needs root"))
+        @Test(.needs(.namespaces))
         func fullDiskPreventsStartup() throws {
             let directory = TemporaryDirectory()
             defer { extendLifetime(directory) }

@@ -4,7 +4,7 @@ import VikTestSupport
 
 extension ProcessTests {
     /// The output of `vikdb status` and `vikdb top`, including while nodes are down.
-    @Suite struct StatusCommandTests {
+    @Suite(.needs(.script)) struct StatusCommandTests {
         /// A member's row, without styling.
         private static func row(of node: NodeProcess, in table: String) -> Substring {
             table.split(separator: "\n").first { $0.hasPrefix(node.nodeName) } ?? ""
@@ -72,11 +72,11 @@ extension ProcessTests {
             let rows = 4
             let directory = TemporaryDirectory()
             defer { extendLifetime(directory) }
-            let top = "exec \(Program.vikdb) top -endpoints \(node.host):\(node.apiPort)"
+            let top = "exec \(Program.vikdb.shellQuoted) top -endpoints \(node.host):\(node.apiPort)"
             let terminal = try ChildProcess(
-                "/usr/bin/script",
+                "/usr/bin/env",
                 [
-                    "--quiet", "--flush", "--command", "stty cols \(columns) rows \(rows); \(top)",
+                    "script", "--quiet", "--flush", "--command", "stty cols \(columns) rows \(rows); \(top)",
                     directory.path + "/seen",
                 ],
                 logs: directory.path + "/top")

@@ -130,7 +130,7 @@ extension ProcessTests {
             try poll(for: "the key; \(process.errors)") { process.errors.contains("registered web") ? () : nil }
         }
 
-        @Test(.enabled(if: NetworkNamespaces.isWanted, "a namespace for mounts needs root"))
+        @Test(.needs(.namespaces))
         func machineWithoutCACertificatesIsNamedAsTheCause() throws {
             let status = "vikdb status -endpoints https://127.0.0.1:\(Ports.take())"
             let run = try CommandShell().run("unshare --mount sh -c 'mount -t tmpfs none /etc/ssl && \(status)'")

@@ -3,7 +3,7 @@ import VikTestSupport
 
 extension ProcessTests {
     /// What remains on a terminal's screen, where progress lines and results share the rows.
-    @Suite struct TerminalScreenTests {
+    @Suite(.needs(.script)) struct TerminalScreenTests {
         private let node: SingleNode
         private let shell: CommandShell
 

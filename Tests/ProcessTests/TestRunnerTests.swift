@@ -4,9 +4,9 @@ import VikTestSupport
 
 extension ProcessTests {
     /// `scripts/run-tests.py`, with a stand-in for the test program.
-    @Suite(.needs(.ip, .python3)) struct TestRunnerTests {
+    @Suite(.needs(.python3)) struct TestRunnerTests {
         private static let passed = "echo '✔ Test run with 2 tests in 1 suite passed after 0.001 seconds.'"
-        private static let skipped = "echo '➜ Test a() skipped: \"needs root\"'; " + passed
+        private static let skipped = #"printf '➜ %s skipped: "needs root"\n' 'Suite A' 'Test a()'; "# + passed
 
         /// Stops the runner itself, which it cannot tell from a stall of the machine.
         private static let stall = "kill -STOP $PPID; sleep 0.5; kill -CONT $PPID; "
@@ -28,7 +28,7 @@ extension ProcessTests {
             TextFile.write(
                 """
                 #!/bin/sh
-                if [ "$3" = --list-tests ]; then echo '\(tests.joined(separator: "\n"))' >"$5"; exit; fi
+                if [ "$4" = --list-tests ]; then echo '\(tests.joined(separator: "\n"))' >"$6"; exit; fi
                 \(script)
                 """, to: program)
             #expect(chmod(program, 0o700) == 0)
@@ -55,15 +55,9 @@ extension ProcessTests {
             #expect(run.exit == .code(1), "\(run.output)\(run.errors)")
         }
 
-        @Test func failedCheckFailsTheRun() throws {
-            let run = try run(Self.passed, flags: ["--check", "true", "--check", "false"])
-            #expect(run.exit == .code(1))
-            #expect(run.output.hasSuffix("FAILED: false\n"), "\(run.output)\(run.errors)")
-        }
-
         @Test func theTestsOfAllProcessesAreCounted() throws {
             let run = try run(Self.passed)
-            #expect(run.exit == .code(0) && run.output.contains("Test run with 4 tests"), "\(run.output)\(run.errors)")
+            #expect(run.exit == .code(0) && run.output.hasSuffix(": 4 passed\n"), "\(run.output)\(run.errors)")
         }
 
         @Test(arguments: [
@@ -75,7 +69,7 @@ extension ProcessTests {
             #expect(run.exit == .code(1) && run.output.contains(problem), "\(run.output)\(run.errors)")
         }
 
-        @Test(.enabled(if: NetworkNamespaces.isWanted, "network namespaces need root"))
+        @Test(.needs(.ip, .virtualNetwork))
         func networkOfAKilledProcessIsRemoved() throws {
             let script = "ip netns add vk$$n0 && ip link add vk$$br type bridge && echo created vk$$; kill -KILL $$"
             let run = try run(script)
@@ -90,7 +84,16 @@ extension ProcessTests {
         @Test(arguments: [("CI=true", Int32(1)), ("CI=", 0)])
         func aSkippedTestIsShownAndFailsOnlyCI(setting: String, status: Int32) throws {
             let run = try run(Self.skipped, [setting])
-            #expect(run.exit == .code(status) && run.output.contains("needs root"), "\(run.output)\(run.errors)")
+            #expect(run.exit == .code(status), "\(run.output)\(run.errors)")
+            #expect(run.output.contains("Skipped tests:\n     2  needs root\n"))
+            #expect(run.output.contains(/After \d+ s: 2 (passed|ran), 2 skipped/))
+        }
+
+        @Test(arguments: [("CI=true", Int32(1)), ("CI=", 0)])
+        func pythonTestsThatCannotStartCountAsSkipped(setting: String, status: Int32) throws {
+            let run = try run(Self.passed, [setting], flags: ["--skip-python", "needs venv"])
+            #expect(run.exit == .code(status), "\(run.output)\(run.errors)")
+            #expect(run.output.contains(/[1-9]\d+  needs venv\n/))
         }
     }
 }

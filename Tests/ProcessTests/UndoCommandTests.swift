@@ -5,7 +5,7 @@ import VikTestSupport
 
 extension ProcessTests {
     /// `vikdb undo`: its records, and the latest change (invariant 52).
-    @Suite(.ownThreads) struct UndoCommandTests {
+    @Suite(.needs(.script), .ownThreads) struct UndoCommandTests {
         /// Shell functions. `answer` runs a command on a terminal, and `$2` before it says yes.
         private static let functions = #"""
             fill() { v=$(printf "$1%.0s" $(seq 400) | base64 -w0); printf "{\"key\":\"%s\",\"value\":\"$v\"}\n" $(seq 1000 $2); }

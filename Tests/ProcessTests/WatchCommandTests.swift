@@ -210,7 +210,7 @@ extension ProcessTests {
             let started = directory.path + "/started"
             TextFile.write("", to: hold)
             let command =
-                "timeout 120 \(Program.vikdb) watch -initial -endpoints 127.0.0.1:\(node.apiPort) "
+                "timeout 120 \(Program.vikdb.shellQuoted) watch -initial -endpoints 127.0.0.1:\(node.apiPort) "
                 + "| { head -c 1 >\(started); while [ -e \(hold) ]; do sleep 0.05; done; "
                 + #"awk '{ print substr($0, 1, 12); fflush() } /^put\tz/ { exit }'; }"#
             let watcher = try ChildProcess("/bin/sh", ["-c", command], logs: directory.path + "/watcher")

@@ -22,7 +22,7 @@ import VikWire
     }
 
     /// It keeps sending, which resets every other timeout, but no response reaches it.
-    @Test(.tags(.realTime), .enabled(if: RawPeer.canBeDeaf, "socket filters need root here"))
+    @Test(.tags(.realTime), .enabled(if: RawPeer.canBeDeaf, "needs root with socket filters"))
     func clientThatAcknowledgesNoPacketsIsDisconnected() async throws {
         var options = GatewayOptions()
         options.maxRepetitions = 2

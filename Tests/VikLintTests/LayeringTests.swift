@@ -1,13 +1,8 @@
 import Testing
 import VikLint
-import VikTestSupport
 
-/// The `make lint` rules for layers, files and documents: this repository passes them, and each detects a violation.
+/// The `make lint` rules for layers, files and documents: each detects a violation.
 struct LayeringTests {
-    @Test(.needsReleaseBuild) func repositoryPassesItsLintRules() throws {
-        for finding in try SourceTree().findings() { Issue.record("\(finding)") }
-    }
-
     // MARK: Layers
 
     private let layers = LayerRules(forbidding: ["Raft": ["Glibc", "EventLoop"]])

@@ -26,7 +26,7 @@ import VikWire
         node.log.warnings.count { $0.contains("does not acknowledge what it is sent") }
     }
 
-    @Test(.enabled(if: RawPeer.canBeDeaf, "socket filters need root here"))
+    @Test(.enabled(if: RawPeer.canBeDeaf, "needs root with socket filters"))
     func connectionWithUnacknowledgedBytesIsClosedAndRedialled() async throws {
         try await TransportNode.dialling(Self.impatient, answer: { Hello.from(3, to: 1, $0).answered }) { node, raws in
             try await eventually("both links") { node.seen.withLock { $0.up.count } == 2 }
@@ -39,7 +39,7 @@ import VikWire
         }
     }
 
-    @Test(.enabled(if: RawPeer.canBeDeaf, "socket filters need root here"))
+    @Test(.enabled(if: RawPeer.canBeDeaf, "needs root with socket filters"))
     func probesDetectADeadPeerOnIdleOutboundConnections() async throws {
         try await TransportNode.dialling(Self.probing, answer: { Hello.from(3, to: 1, $0).answered }) { node, raws in
             try await node.openSnapshotConnection(to: Self.peer)
@@ -52,7 +52,7 @@ import VikWire
     }
 
     /// It sends nothing on an inbound connection, so only probes can detect the loss.
-    @Test(.enabled(if: RawPeer.canBeDeaf, "socket filters need root here"))
+    @Test(.enabled(if: RawPeer.canBeDeaf, "needs root with socket filters"))
     func probesDetectADeadPeerOnInboundConnections() async throws {
         let node = TransportNode(1, logLevel: .debug)
         try await TransportNode.running([node]) {

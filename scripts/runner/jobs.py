@@ -6,8 +6,11 @@ import re
 import subprocess
 import tempfile
 from collections import defaultdict
+from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
+
+from .counts import Counts, count_python_tests, count_swift_tests
 
 # The tests in these targets assert nothing about real time, and use no socket.
 COMPUTING_TARGETS = (
@@ -28,8 +31,7 @@ SLOW_JOBS = re.compile(
     r"ContinuousBackup|SnapshotCatchUp|Recipe|Membership|SwiftClient|BackupAndRecovery|StorageBenchmark|Lock|Undo"
     r"|Vik(DB|Gateway|Network|Transport)Tests|test_lock|test_scenarios|Deployment|NetworkRoute|SetupMachine"
 )
-SWIFT_SUMMARY = re.compile(r"^.{0,4}Test run with ([1-9]\d*) test", re.MULTILINE)
-PYTEST_SUMMARY = re.compile(r"^(?:\d+ failed, )?([1-9]\d*) passed", re.MULTILINE)
+PYTHON_TESTS = Path(__file__).resolve().parents[2] / "clients/python/tests"
 
 
 class Kind(enum.IntEnum):
@@ -47,8 +49,7 @@ class Job:
     name: str
     kind: Kind
     command: list[str]
-    # Finds the number of tests in the output. None for a check that has only an exit status.
-    summary: re.Pattern[str] | None = None
+    count_tests: Callable[[str], Counts]
     is_rerun: bool = False
 
 
@@ -74,13 +75,15 @@ class SwiftTest:
 
 
 def swift_command(program: str, *arguments: str) -> list[str]:
-    return [program, "--testing-library", "swift-testing", *arguments]
+    return [program, "--testing-library", "swift-testing", "--no-parallel", *arguments]
 
 
 def list_swift_tests(program: str) -> list[SwiftTest]:
-    # The plain list has neither tags nor files.
+    # The plain list has neither tags nor files. Swift 6.2 has tags only in version 1 of the stream, and later
+    # releases take that number for version 0, which has them.
+    version = ["--experimental-event-stream-version", "1"]
     with tempfile.NamedTemporaryFile("r", encoding="utf-8") as stream:
-        arguments = ["--list-tests", "--event-stream-output-path", stream.name, "--event-stream-version", "0"]
+        arguments = ["--list-tests", "--event-stream-output-path", stream.name, *version]
         subprocess.run(swift_command(program, *arguments), check=True, stdout=subprocess.DEVNULL)
         records = [json.loads(line)["payload"] for line in stream]
     tests = []
@@ -98,7 +101,7 @@ def list_swift_tests(program: str) -> list[SwiftTest]:
 def job_of(test: SwiftTest) -> tuple[str, Kind]:
     """The name and the kind of the job that runs a test which does not need real time."""
     if test.module in COMPUTING_TARGETS:
-        return test.module, Kind.COMPUTING
+        return test.folder, Kind.COMPUTING
     if test.module == "ProcessTests":
         return test.suite_name, Kind.WAITING
     return test.folder, Kind.WAITING
@@ -116,15 +119,14 @@ def swift_jobs(program: str, tests: list[SwiftTest]) -> list[Job]:
             groups[job_of(test)].add(test.suite)
     jobs = []
     for (name, kind), suites in groups.items():
-        mode = "--parallel" if kind is Kind.COMPUTING else "--no-parallel"
-        command = swift_command(program, mode, "--filter", pattern_for(suites))
+        command = swift_command(program, "--filter", pattern_for(suites))
         if excluded := {test.name for test in real_time if test.suite in suites}:
             command += ["--skip", pattern_for(excluded)]
-        jobs.append(Job(name, kind, command, SWIFT_SUMMARY))
+        jobs.append(Job(name, kind, command, count_swift_tests))
     for test in real_time:
         function = test.name.rpartition("/")[2].partition("(")[0]
-        command = swift_command(program, "--no-parallel", "--filter", pattern_for({test.name}))
-        jobs.append(Job(f"{test.suite_name}/{function}", Kind.REAL_TIME, command, SWIFT_SUMMARY))
+        command = swift_command(program, "--filter", pattern_for({test.name}))
+        jobs.append(Job(f"{test.suite_name}/{function}", Kind.REAL_TIME, command, count_swift_tests))
     return jobs
 
 
@@ -140,10 +142,16 @@ def python_jobs(pytest: str) -> list[Job]:
     command = [pytest, "--color=no"]
     jobs = []
     for file in {test.partition("::")[0] for test in list_python_tests(pytest, "not real_time")}:
-        jobs.append(Job(Path(file).name, Kind.WAITING, [*command, "-m", "not real_time", file], PYTEST_SUMMARY))
+        jobs.append(Job(Path(file).name, Kind.WAITING, [*command, "-m", "not real_time", file], count_python_tests))
     for test in list_python_tests(pytest, "real_time"):
-        jobs.append(Job(test.removeprefix("tests/"), Kind.REAL_TIME, [*command, test], PYTEST_SUMMARY))
+        jobs.append(Job(test.removeprefix("tests/"), Kind.REAL_TIME, [*command, test], count_python_tests))
     return jobs
+
+
+def python_test_functions() -> dict[str, int]:
+    """Their number in each file, for a machine without pytest."""
+    pattern = re.compile(rb"^(?:async )?def test_", re.MULTILINE)
+    return {file.name: len(pattern.findall(file.read_bytes())) for file in PYTHON_TESTS.glob("test_*.py")}
 
 
 def in_starting_order(jobs: list[Job]) -> list[Job]:

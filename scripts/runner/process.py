@@ -1,9 +1,10 @@
 """Runs one job, and cleans up after it."""
 
+from __future__ import annotations
+
 import contextlib
 import glob
 import os
-import re
 import shutil
 import signal
 import subprocess
@@ -11,17 +12,15 @@ import tempfile
 import time
 from dataclasses import dataclass
 
+from .counts import Counts
 from .jobs import Job, Kind
 from .stalls import Freezer
-
-SKIPPED = re.compile(r"^(?:.{0,4}(?:Test|Suite) .* skipped[:.]|SKIPPED ).*$", re.MULTILINE)
 
 
 @dataclass(frozen=True)
 class Result:
     output: str
-    test_count: int
-    skipped: list[str]
+    counts: Counts
     # Empty if the job has passed.
     problem: str
     seconds: float
@@ -51,12 +50,7 @@ class JobProcess:
             stdin=subprocess.DEVNULL,
             stdout=self._output,
             stderr=self._output,
-            env={
-                **os.environ,
-                "TMPDIR": self._directory,
-                # Otherwise all tests start at once, and their time limits run while they wait for a core.
-                "SWT_EXPERIMENTAL_MAXIMUM_PARALLELIZATION_WIDTH": str(len(os.sched_getaffinity(0))),
-            },
+            env={**os.environ, "TMPDIR": self._directory},
             # A process group lets the nodes be ended together with their test. A new session would do that too, but
             # the kernel may compare priorities only within a session.
             preexec_fn=os.setpgrp,
@@ -76,23 +70,18 @@ class JobProcess:
         with self._output:
             self._output.seek(0)
             output = self._output.read().decode(errors="replace")
-        summaries = self.job.summary.findall(output) if self.job.summary else []
-        skipped = SKIPPED.findall(output)
+        counts = self.job.count_tests(output)
         if is_late:
             problem = "took longer than VIK_TEST_SECONDS"
         elif self._process.returncode != 0:
             problem = f"exit status {self._process.returncode}"
-        elif self.job.summary and not summaries:
+        elif not counts.ran and not counts.skipped:
             problem = "no summary of tests that ran"
-        elif skipped and os.environ.get("CI") == "true":
-            problem = "CI allows no skipped test"
         else:
             problem = ""
         return Result(
             output=output,
-            # A failure may quote another summary, so the last one counts.
-            test_count=int(summaries[-1]) if summaries else 0,
-            skipped=skipped,
+            counts=counts,
             problem=problem,
             seconds=time.monotonic() - self.started,
             cpu_seconds=self._cpu_seconds,

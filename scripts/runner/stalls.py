@@ -1,5 +1,7 @@
 """Measures stalls of the machine, and imitates them."""
 
+from __future__ import annotations
+
 import os
 import random
 import tempfile

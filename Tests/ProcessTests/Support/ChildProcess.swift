@@ -111,10 +111,10 @@ struct Finished {
 
 /// The programs under test, from the same build directory as the tests.
 enum Program {
-    static let vikdb = products + "/vikdb"
-    static let vikbench = products + "/vikbench"
+    static let vikdb = directory + "/vikdb"
+    static let vikbench = directory + "/vikbench"
 
-    private static let products: String = {
+    static let directory: String = {
         var bytes = [UInt8](repeating: 0, count: Int(PATH_MAX))
         let count = bytes.withUnsafeMutableBytes {
             readlink("/proc/self/exe", $0.assumingMemoryBound(to: CChar.self).baseAddress!, $0.count)

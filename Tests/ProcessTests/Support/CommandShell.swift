@@ -26,10 +26,9 @@ final class CommandShell {
     }
 
     private func arguments(_ script: String) -> [String] {
-        let programs = Program.vikdb.dropLast("/vikdb".count)
-        return [
+        [
             "--chdir", directory.path, "VIKDB_ENDPOINTS=" + endpoints, "XDG_STATE_HOME=" + path("state"), "/bin/bash",
-            "-c", "PATH=\(programs):$PATH; " + script,
+            "-c", "PATH=\(Program.directory.shellQuoted):$PATH; " + script,
         ]
     }
 }

@@ -10,7 +10,6 @@ final class InstalledMachines {
     let shell = CommandShell()
     private var nodes: [Int: ChildProcess] = [:]
 
-    private static let repository = #filePath.split(separator: "/").dropLast(4).map { "/" + $0 }.joined()
     private static let serviceID = 60_000
 
     init(_ count: Int) throws {
@@ -26,7 +25,7 @@ final class InstalledMachines {
                 echo '127.0.0.1 localhost' > etc/hosts
                 printf 'root:x:0:0::/:/bin/sh\\nvikdb:x:\(id):\(id)::/:/bin/false\\n' > etc/passwd
                 printf 'root:x:0:\\nvikdb:x:\(id):\\n' > etc/group
-                cp '\(Self.repository)/deploy/service/vikdb.conf' etc/vikdb/
+                cp \(Repository.root.shellQuoted)/deploy/service/vikdb.conf etc/vikdb/
                 vikdb secret > etc/vikdb/cluster.secret
                 chown \(id):\(id) lib/vikdb
                 printf '#!/bin/sh\\necho "$*" >> /run/systemctl.log\\n' > bin/systemctl

@@ -62,7 +62,7 @@ final class InterferingProxy {
         let port = Ports.take()
         let target = node.process.apiPort
         endpoint = "127.0.0.1:\(port)"
-        let script = "vikdb() { \(Program.vikdb) \"$@\" -endpoints 127.0.0.1:\(target); }; " + command
+        let script = "vikdb() { \(Program.vikdb.shellQuoted) \"$@\" -endpoints 127.0.0.1:\(target); }; " + command
         process = try ChildProcess(
             "/usr/bin/env",
             ["python3", "-c", Self.program, "\(port)", "\(target)", text, "\(skipped)", action.rawValue, script],

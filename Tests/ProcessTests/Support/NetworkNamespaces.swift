@@ -2,11 +2,8 @@ import Glibc
 import VikTestSupport
 
 /// Simulates one machine per node: network namespaces with an address each, bridged to each other and to the test.
-/// Needs root. The namespaces and their contents are removed on deinitialization.
+/// Needs `.virtualNetwork`. The namespaces and their contents are removed on deinitialization.
 final class NetworkNamespaces: Sendable {
-    /// Whether to run tests that need namespaces. In CI they always run, and fail if namespaces are unavailable.
-    static let isWanted = geteuid() == 0 || getenv("CI").map { String(cString: $0) } == "true"
-
     let count: Int
     /// If this process is killed, `scripts/run-tests.py` finds what is left by this prefix.
     private let tag = "vk\(getpid())"
@@ -87,11 +84,7 @@ final class NetworkNamespaces: Sendable {
     }
 
     private func nft(_ command: String, on number: Int) throws {
-        let paths: [String] = ["/usr/sbin/nft", "/sbin/nft"]
-        guard let program = paths.first(where: { access($0, X_OK) == 0 }) else {
-            throw TimedOut(description: "the program nft is missing (Debian's package nftables)")
-        }
-        let run = try Finished(try Self.ipProgram(), ["netns", "exec", name(number), program, command])
+        let run = try Finished(try Self.ipProgram(), ["netns", "exec", name(number), "nft", command])
         guard run.exit == .code(0) else { throw TimedOut(description: "nft \(command): \(run.errors)") }
     }
 
@@ -127,7 +120,8 @@ final class NetworkNamespaces: Sendable {
     }
 
     private static func ipProgram() throws -> String {
-        for path in ["/usr/sbin/ip", "/sbin/ip", "/usr/bin/ip"] where access(path, X_OK) == 0 { return path }
+        let folders = getenv("PATH").map { String(cString: $0).split(separator: ":") } ?? []
+        for folder in folders where access("\(folder)/ip", X_OK) == 0 { return "\(folder)/ip" }
         throw TimedOut(description: "the program ip is missing (Debian's package iproute2)")
     }
 }

@@ -30,7 +30,7 @@ final class NginxProxy: Sendable {
             }
             """, to: directory.path + "/nginx.conf")
         process = try ChildProcess(
-            "/usr/sbin/nginx", ["-p", directory.path, "-e", "error.log", "-c", "nginx.conf"],
+            "/usr/bin/env", ["nginx", "-p", directory.path, "-e", "error.log", "-c", "nginx.conf"],
             logs: directory.path + "/nginx")
         try poll(for: "nginx; \(process.errors)") {
             (try? client().request("GET", "/readyz"))?.status == 200 ? () : nil

@@ -27,7 +27,7 @@ final class ShellSession {
             "/usr/bin/env",
             [
                 "--chdir", path, "LOCK=" + lock.joined(separator: " "), "/bin/sh", "-c",
-                "PATH=\(path):$PATH exec " + start, script,
+                "PATH=\(path):\(Program.directory.shellQuoted):$PATH exec " + start, script,
             ], logs: path + "/shell")
     }
 

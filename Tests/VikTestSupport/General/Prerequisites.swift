@@ -1,25 +1,82 @@
 import Glibc
+import Synchronization
 import Testing
 
-/// A program that a test runs, and that a machine with only Swift may lack. The raw value is its file name.
-///
-/// `scripts/prerequisites.sh` has the package of each.
-package enum OutsideProgram: String, Sendable {
-    case curl, git, ip, jq, nft, nginx, node, openssl, pkill, prometheus, python3, rclone
+/// A program or a feature of the system that a test uses, and that a machine may lack.
+package enum Prerequisite: String, Sendable {
+    // Programs, by their file names. `scripts/prerequisites.sh` has the package of each.
+    case curl, git, ip, jq, nft, nginx, node, openssl, pkill, prometheus, python3, rclone, script
+    /// Namespaces for mounts and processes.
+    case namespaces
+    /// Network namespaces that are connected by a bridge.
+    case virtualNetwork
+    case packetFilter
+    case ipv6
+    case otherUsers
 
-    fileprivate var isInstalled: Bool {
-        let path = getenv("PATH").map { String(cString: $0) } ?? ""
-        return "\(path):/usr/sbin:/sbin".split(separator: ":").contains { access("\($0)/\(rawValue)", X_OK) == 0 }
+    /// A shell command that succeeds if the prerequisite is met. The user id proves nothing, since root in a container
+    /// lacks most privileges.
+    private var probe: String {
+        switch self {
+        case .nginx: "nginx -e stderr -v"
+        case .node: "node -e fetch"
+        case .namespaces: "unshare --mount --pid --fork --mount-proc mount -t tmpfs none /tmp"
+        case .virtualNetwork:
+            """
+            unshare --net --mount sh -ec 'mount -t sysfs none /sys; ip link add type bridge; ip link add type veth
+                echo 2 >/proc/sys/net/ipv4/tcp_retries2'
+            """
+        case .packetFilter: "unshare --net nft 'table inet probe { chain input { ct state established accept; }; }'"
+        case .ipv6: "test -e /proc/net/if_inet6"
+        case .otherUsers: "setpriv --reuid 65534 --regid 65534 --clear-groups --bounding-set -kill true"
+        default: "command -v \(rawValue)"
+        }
+    }
+
+    /// What would enable the test.
+    fileprivate var remedy: String {
+        switch self {
+        case .nginx: "nginx 1.20 or later"
+        case .node: "node 18 or later"
+        case .namespaces: "root with mount namespaces"
+        case .virtualNetwork: "root with network namespaces"
+        case .packetFilter: "access to nftables"
+        case .ipv6: "a kernel with IPv6"
+        case .otherUsers: "root that can switch users"
+        default: rawValue
+        }
+    }
+
+    private static let results = Mutex<[Prerequisite: Bool]>([:])
+
+    fileprivate var isMet: Bool {
+        Self.results.withLock { results in
+            let result = results[self] ?? (system("exec </dev/null >/dev/null 2>&1; " + probe) == 0)
+            results[self] = result
+            return result
+        }
     }
 }
 
-extension Trait where Self == ConditionTrait {
-    /// Skips a suite or test if one of the programs is missing. `make suite` installs those that it finds in this call.
-    package static func needs(_ programs: OutsideProgram...) -> Self {
-        let missing = programs.filter { !$0.isInstalled }.map(\.rawValue)
-        return .enabled(if: missing.isEmpty, "needs \(missing.joined(separator: ", ")), which `make suite` installs")
-    }
+/// Unlike the comment of a `ConditionTrait`, its reason is computed only for the tests that are selected to run.
+package struct PrerequisiteTrait: TestTrait, SuiteTrait {
+    fileprivate let prerequisites: [Prerequisite]
 
+    package var isRecursive: Bool { true }
+
+    package func prepare(for test: Test) async throws {
+        let missing = prerequisites.filter { !$0.isMet }.map(\.remedy)
+        let condition = ConditionTrait.enabled(if: missing.isEmpty, "needs \(missing.joined(separator: ", "))")
+        try await condition.prepare(for: test)
+    }
+}
+
+extension Trait where Self == PrerequisiteTrait {
+    /// Skips a suite or test if a prerequisite is missing. `make suite` installs the programs named in this call.
+    package static func needs(_ prerequisites: Prerequisite...) -> Self { Self(prerequisites: prerequisites) }
+}
+
+extension Trait where Self == ConditionTrait {
     /// Skips a suite or test that is too slow in a debug build, unless `make suite` has asked for it by name.
     package static var needsReleaseBuild: Self {
         #if DEBUG

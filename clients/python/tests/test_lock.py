@@ -431,7 +431,7 @@ async def fail_in_a_task_group():
             group.create_task(fail())
 
 
-@pytest.mark.skipif(sys.version_info < (3, 11), reason="needs TaskGroup")
+@pytest.mark.skipif(sys.version_info < (3, 11), reason="needs Python 3.11 for TaskGroup")
 async def test_a_loss_is_reported_after_a_task_group_has_failed_in_the_block(async_db, key):
     with pytest.raises(vikdb.LockLost):
         async with async_db.lock(key, ttl=600):
@@ -440,7 +440,7 @@ async def test_a_loss_is_reported_after_a_task_group_has_failed_in_the_block(asy
             await asyncio.Event().wait()
 
 
-@pytest.mark.skipif(sys.version_info < (3, 11), reason="3.10 does not count cancellations")
+@pytest.mark.skipif(sys.version_info < (3, 11), reason="needs Python 3.11, which counts cancellations")
 async def test_a_loss_during_a_cancelled_blocks_clean_up_does_not_swallow_the_cancellation(async_db, key):
     async def hold():
         async with async_db.lock(key, ttl=600):

@@ -16,9 +16,8 @@ trap - INT TERM
 
 # The tools must match the compiler that produced the profiles.
 PATH="$(dirname "$(readlink -f "$(command -v "$swift")")"):$PATH"
-products=$("$swift" build -c release --scratch-path "$build" --show-bin-path)
 llvm-profdata merge -sparse "$build"/profiles/*.profraw -o "$build/tests.profdata"
-llvm-cov report "$products/VikDBPackageTests.xctest" -instr-profile "$build/tests.profdata" Sources/VikDB \
+llvm-cov report "$build/release/VikDBPackageTests.xctest" -instr-profile "$build/tests.profdata" Sources/VikDB \
     >"$build/report.txt"
 
 echo

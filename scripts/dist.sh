@@ -28,8 +28,8 @@ build() {
             "$libraries/pkgconfig/$package.pc" >"$archives/$package.pc"
     done
     for program in vikdb vikbench; do
-        "$swift" build -c release --scratch-path .build-dist --static-swift-stdlib --disable-local-rpath \
-            --pkg-config-path "$archives" --product "$program"
+        "$swift" build --build-system native -c release --scratch-path .build-dist --static-swift-stdlib \
+            --disable-local-rpath --pkg-config-path "$archives" --product "$program"
     done
 }
 

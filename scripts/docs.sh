@@ -11,11 +11,11 @@ mkdir -p "$symbols"
 
 # Only the compiler still has the comments of internal types; a finished module does not. Its flags would rebuild
 # everything in .build, so this has a build folder of its own.
-"$swift" build --scratch-path "$build" --target VikDB \
+"$swift" build --build-system native --scratch-path "$build" --target VikDB \
     -Xswiftc -emit-symbol-graph -Xswiftc -emit-symbol-graph-dir -Xswiftc "$symbols" \
     -Xswiftc -symbol-graph-minimum-access-level -Xswiftc internal \
     -Xswiftc -symbol-graph-skip-synthesized-members
-"$swift" build --scratch-path "$build" --target VikClient \
+"$swift" build --build-system native --scratch-path "$build" --target VikClient \
     -Xswiftc -emit-symbol-graph -Xswiftc -emit-symbol-graph-dir -Xswiftc "$symbols" \
     -Xswiftc -symbol-graph-skip-synthesized-members
 

@@ -80,7 +80,7 @@ check_programs() {
 # Other packages get version ranges. The shared cache would keep a copy of the temporary repository.
 swift_in_app() {
     env -u VIKDB_PINNED "$swift" "$@" --quiet --package-path "$app" --cache-path "$work/cache" \
-        -debug-info-format none
+        --build-system native -debug-info-format none
 }
 
 # Builds the examples of $work/NAME.md as $work/NAME.

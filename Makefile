@@ -6,7 +6,7 @@ export VIKDB_PINNED = 1
 
 .PHONY: build run test suite lint api-check etcd-check archive-check monitoring-check ui-check dist deb deb-check \
 	wheel image artifacts container-check install-check compat-check upgrade-check simulation-check release-check \
-	released-client-check instruction-check soak coverage sanitize bench docs format clean
+	fresh-system-check released-client-check instruction-check soak coverage sanitize bench docs format clean
 
 build:
 	@scripts/prerequisites.sh build
@@ -24,7 +24,6 @@ run:
 
 test:
 	@scripts/prerequisites.sh test
-	@scripts/prerequisites.sh lint
 	@scripts/test.sh
 
 # The edit loop: rebuilds in debug mode, and runs the tests that match. make suite NAME=GatewayRangeTests
@@ -32,7 +31,7 @@ suite:
 	@test -n "$(NAME)" || { echo "Name a suite or a test, as in make suite NAME=GatewayRangeTests" >&2; exit 2; }
 	@scripts/suite.sh '$(NAME)'
 
-# Format, layers, references, long lines, scripts and the page's code; part of `make test`.
+# Format, layers, references, long lines, scripts and the page's code.
 lint:
 	@scripts/prerequisites.sh build
 	@scripts/prerequisites.sh lint
@@ -100,6 +99,11 @@ container-check:
 deb-check:
 	@scripts/prerequisites.sh deb-check
 	@scripts/deb-check.sh
+
+# `make run` and `make test` for an ordinary user of a minimal Debian. Needs root.
+fresh-system-check:
+	@scripts/prerequisites.sh fresh-system-check
+	@scripts/fresh-system-check.sh
 
 # Starts clusters from programs installed outside the checkout, and runs the examples of both clients as installed.
 # PART=programs or PART=dependency runs one half.

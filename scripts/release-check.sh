@@ -14,13 +14,6 @@ fi
 # shellcheck source=scripts/steps.sh
 source scripts/steps.sh
 
-# What a Swift developer types first: a debug build, without the settings of the Makefile.
-# shellcheck disable=SC2317  # `step` calls it.
-test_fresh_clone() {
-    scripts/prerequisites.sh build && git clone --quiet . "$work/clone" &&
-        env -u VIKDB_PINNED "${SWIFT:-swift}" test --package-path "$work/clone"
-}
-
 if [ -n "$(git status --porcelain)" ]; then
     echo "The results are recorded for committed code, so commit your changes first." >&2
     exit 1
@@ -46,9 +39,9 @@ check() {
     fi
 }
 
-check test_fresh_clone
+check make fresh-system-check
 for seed in 1 2 3; do
-    check env VIK_STALLS="$seed" make test
+    check env CI=true VIK_STALLS="$seed" make test
 done
 check make install-check PART=dependency
 for target in released-client-check instruction-check simulation-check soak etcd-check archive-check monitoring-check \

@@ -55,7 +55,7 @@ mount_file_systems() {
     mount -t tmpfs tmpfs "$root/tmp"
     mount --rbind /dev "$root/dev"
     mount --rbind /sys "$root/sys"
-    mount --mkdir --bind --read-only "$resources/../.." "$root/swift"
+    mount --mkdir --bind --read-only "$resources/../.." "$root/opt/swift/usr"
     for folder in ${SHARED:-}; do mount --mkdir --bind --read-only "$folder" "$root$folder"; done
 }
 
@@ -64,7 +64,7 @@ run_as() (
     umask 002
     ulimit -Sn 1024
     exec chroot --userspec="$1:$1" "$root" env -i -C "$checkout" HOME="$2" USER="$1" \
-        PATH=/usr/local/bin:/usr/bin:/bin:/swift/bin "${@:3}"
+        PATH=/usr/local/bin:/usr/bin:/bin:/opt/swift/usr/bin "${@:3}"
 )
 
 as_user() { run_as tester /home/tester "$@"; }

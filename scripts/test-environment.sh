@@ -17,12 +17,12 @@ export GIT_CONFIG_GLOBAL=/dev/null GIT_CONFIG_NOSYSTEM=1 RCLONE_CONFIG=/dev/null
 
 # The tests run programs from their directories, and put the paths into commands, LD_PRELOAD and socket addresses.
 is_usable_temporary_directory() {
-    local program status=0
+    local probe status=0
     [[ $1 =~ ^[A-Za-z0-9_./-]{1,40}$ ]] || return
-    program=$(mktemp -q -p "$1") || return
-    chmod +x "$program"
-    [ -x "$program" ] || status=1
-    rm "$program"
+    probe=$(mktemp -q -p "$1") || return
+    chmod +x "$probe"
+    [ -x "$probe" ] || status=1
+    rm "$probe"
     return "$status"
 }
 

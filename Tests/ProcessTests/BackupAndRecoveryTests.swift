@@ -43,7 +43,7 @@ extension ProcessTests {
             /// Runs the sections' commands in order, in one shell. Background jobs are killed when the shell exits.
             func run(_ titles: String...) throws -> Finished {
                 var script =
-                    "set -e\nPATH=\(Program.vikdb.dropLast("/vikdb".count)):$PATH\ntrap 'kill $(jobs -p) 2>/dev/null || true' EXIT\n"
+                    "set -e\nPATH=\(Program.directory.shellQuoted):$PATH\ntrap 'kill $(jobs -p) 2>/dev/null || true' EXIT\n"
                 for title in titles { script += try #require(ProcessTests.BackupAndRecoveryTests.sections[title]) }
                 script = script.replacing("localhost:8080", with: "127.0.0.1:\(cluster.nodes[0].apiPort)")
                 for (port, own) in zip(8090...8093, ports) { script = script.replacing("\(port)", with: "\(own)") }

@@ -16,7 +16,7 @@ extension ProcessTests {
             log: String, exit: ChildProcess.Exit?
         ) {
             let shell = CommandShell()
-            let backup = Fixtures.folder("backup-1").path + "/small.vik"
+            let backup = Fixtures.folder("backup-1").path.shellQuoted + "/small.vik"
             for store in stores {
                 try #require(try shell.run("vikdb restore \(backup) -data-dir \(store)").exit == .code(0))
             }

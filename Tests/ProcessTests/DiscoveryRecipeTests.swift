@@ -22,7 +22,6 @@ extension ProcessTests {
                 }
             }
             let setUp = """
-                PATH=$PATH:/usr/sbin
                 trap 'kill $(jobs -p) $(cat nginx.pid); wait' EXIT
 
                 """

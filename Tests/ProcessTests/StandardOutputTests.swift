@@ -9,7 +9,7 @@ extension ProcessTests {
         @Test func commandsFailIfStandardOutputCannotBeWritten() throws {
             let directory = TemporaryDirectory()
             defer { extendLifetime(directory) }
-            let backup = Fixtures.folder("backup-1").path + "/small.vik"
+            let backup = Fixtures.folder("backup-1").path.shellQuoted + "/small.vik"
             func run(_ command: String, _ output: String) throws -> Finished {
                 try Finished(
                     "/bin/bash", ["-c", "cd \(directory.path) && \(Program.vikdb.shellQuoted) \(command) \(output)"])

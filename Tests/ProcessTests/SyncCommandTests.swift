@@ -323,7 +323,7 @@ extension ProcessTests {
                 temporary=$(printf '%s_temp_path tmp; ' client_body proxy fastcgi uwsgi scgi)
                 echo "pid pid; daemon off; master_process off; events {} http { access_log off; $temporary server {
                     listen 127.0.0.1:\#(port); location / { proxy_pass http://127.0.0.1:\#(node.process.apiPort); } } }" >conf
-                PATH=$PATH:/usr/sbin nginx -p "$PWD" -e log -c conf & trap "kill $!; wait" EXIT
+                nginx -p "$PWD" -e log -c conf & trap "kill $!; wait" EXIT
                 export VIKDB_ENDPOINTS=127.0.0.1:\#(port); vikdb health -timeout 50s >/dev/null
                 fill 20 %100000s; status d c/; grep -c -- -partial errors; status d c/ -partial
                 fill 20 x; status d c/; undo out; vikdb get c/20 -output raw | wc -c

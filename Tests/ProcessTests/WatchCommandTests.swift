@@ -212,7 +212,7 @@ extension ProcessTests {
             let command =
                 "timeout 120 \(Program.vikdb.shellQuoted) watch -initial -endpoints 127.0.0.1:\(node.apiPort) "
                 + "| { head -c 1 >\(started); while [ -e \(hold) ]; do sleep 0.05; done; "
-                + #"awk '{ print substr($0, 1, 12); fflush() } /^put\tz/ { exit }'; }"#
+                + #"sed '/^put\tz/q' | cut -b 1-12; }"#
             let watcher = try ChildProcess("/bin/sh", ["-c", command], logs: directory.path + "/watcher")
             defer { watcher.kill() }
             try poll(for: "the first byte") { TextFile.bytes(started).isEmpty ? nil : () }

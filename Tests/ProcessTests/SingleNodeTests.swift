@@ -198,7 +198,7 @@ extension ProcessTests {
             }
             #expect(try busy.request("GET", "/livez").status == 200)
             #expect(late.value == nil)
-            try limitDescriptors(4_000)
+            try limitDescriptors(1_024)
             try workers.wait()
             #expect(late.value?.status == 200)
             _ = try poll(for: "a table") {

@@ -45,7 +45,8 @@ extension ProcessTests {
             defer { extendLifetime(directory) }
             let run = try Finished(
                 Program.vikdb,
-                ["-wal-path", directory.path + "/wal", "-sstable-dir", directory.path + "/tables"] + flags)
+                ["-wal-path", directory.path + "/wal", "-sstable-dir", directory.path + "/tables"]
+                    + ["-addr", "127.0.0.1:\(Ports.take())"] + flags)
             expectRejected(run, with: 64, naming: named)
         }
 
@@ -284,7 +285,8 @@ extension ProcessTests {
 
         private func expectRejected(_ run: Finished, with status: Int32, naming text: String) {
             #expect(run.exit == .code(status), "\(run.errors)")
-            let lines = run.errors.split(separator: "\n")
+            // Under a low hard limit, every start begins with that warning.
+            let lines = run.errors.split(separator: "\n").filter { !$0.contains("descriptors leaves room for") }
             #expect(lines.count == 1, "\(run.errors)")
             #expect(run.errors.contains(text), "\(run.errors)")
             #expect(run.output.isEmpty)

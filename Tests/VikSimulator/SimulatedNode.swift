@@ -222,18 +222,10 @@ final class SimulatedProcess {
         identity.hello(to: peer, on: .control, shell.localHello(to: peer))
     }
 
-    func answer(to hello: Hello) -> Hello {
-        identity.answer(to: hello, shell.localHello(to: hello.member))
-    }
-
-    func rejection(to hello: Hello) -> Hello {
-        identity.rejection(to: hello, shell.localHello(to: hello.member))
-    }
-
-    /// The reason, if any, for rejecting a hello or the response to its own hello.
-    func rejection(of hello: Hello, dialled: MemberID? = nil) -> HelloRejection? {
-        identity.rejection(
-            of: hello, shell.localHello(to: hello.member), dialled: dialled.map { ($0, .control) }, isPeer: knows)
+    func handshake(receiving hello: Hello) -> Handshake {
+        Handshake(
+            identity, shell.localHello(to: hello.member), received: hello, isFromPeer: knows(hello.member),
+            storeRejection: shell.storeRejection(of: hello))
     }
 }
 

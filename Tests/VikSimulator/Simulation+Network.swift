@@ -147,52 +147,15 @@ extension Simulation {
         }
     }
 
-    /// Performs a handshake with the same checks as the real transport.
     private func connect(_ process: SimulatedProcess, to peer: SimulatedNode) {
         guard let target = peer.process, !peer.isPaused, process.connected[peer.position] == nil,
             network.connects(process.node.position, peer.position), let member = dialled(by: process, at: target)
         else { return }
         let acknowledged = process.shell.core.acknowledgedLog(of: member)
         let hello = process.hello(to: member)
-        var answer = target.answer(to: hello)
-        if let rejection = target.rejection(of: hello) {
-            if rejection.isOfOtherCluster { coverage[.otherClustersRejected] += 1 }
-            if rejection.mayBeNew {
-                arrive(.acquainted(hello), at: target)
-                if target.shell.mayBeNew(hello) {
-                    coverage[.acquaintances] += 1
-                    return
-                }
-                verifyOwnIdentity(target)
-            }
-            guard rejection.isOfFormerMember || rejection.isOfNewcomer || rejection.isOfOtherCluster else { return }
-            if !rejection.isOfFormerMember { answer = target.rejection(to: hello) }
-            answer.isPeerUnknown = !rejection.isOfOtherCluster
-        } else if target.shell.storeRejection(of: hello) != nil {
-            coverage[.storesRejected] += 1
-            answer.isStoreRejected = true
-        }
-        var buffer = ByteBuffer()
-        FrameEncoder.write(helloReply: answer, into: &buffer)
-        guard let frame = try? FrameDecoder(mode: .helloReply).next(from: &buffer), (try? Hello(from: frame)) == answer
-        else { return fail("the codec changes a hello") }
-        if let rejection = process.rejection(of: answer, dialled: member) {
-            if rejection.isBySuccessor {
-                checkAbstention(of: process, dialling: member)
-                arrive(.foundSuccessor(answer), at: process)
-            }
-            if rejection.isByStrangers {
-                arrive(.unknownToPeer(answer), at: process)
-                verifyOwnIdentity(process)
-            }
-            return
-        }
-        guard process.shell.storeRejection(of: answer) == nil else { return }
-        if answer.isStoreRejected { return arrive(.storeRejected(answer), at: process) }
-        if answer.isPeerUnknown {
-            coverage[.unknownToPeer] += 1
-            return arrive(.unknownToPeer(answer), at: process)
-        }
+        guard let answer = reply(to: hello, at: target) else { return }
+        let decision = process.handshake(receiving: answer).decideAsDialler(of: member, on: .control)
+        guard decision == .accept else { return report(decision, on: answer, to: process, dialling: member) }
         if process.node.isFormer != peer.isFormer {
             fail("\(process.node.nodeName) talks to a member of another cluster")
         }
@@ -205,6 +168,47 @@ extension Simulation {
         arrive(.peerConnected(answer, acknowledged: acknowledged), at: process)
         if network.carriesAppends(from: process.node.position, to: peer.position) {
             openAppendLink(of: process, to: peer)
+        }
+    }
+
+    /// Nil if the connection closes without one.
+    private func reply(to hello: Hello, at target: SimulatedProcess) -> Hello? {
+        let handshake = target.handshake(receiving: hello)
+        let decision = handshake.decideAsAcceptor()
+        switch decision {
+        case .reject(.predecessor, _), .reject(.otherCluster, _): coverage[.otherClustersRejected] += 1
+        case .reject(.otherStore, _): coverage[.storesRejected] += 1
+        case .reject(let rejection, _) where rejection.mayBeMember:
+            arrive(.acquainted(hello), at: target)
+            if target.shell.mayBeNew(hello) {
+                coverage[.acquaintances] += 1
+                return nil
+            }
+            verifyOwnIdentity(target)
+        default: break
+        }
+        guard let reply = handshake.reply(for: decision) else { return nil }
+        var buffer = ByteBuffer()
+        FrameEncoder.write(helloReply: reply, into: &buffer)
+        let frame = try? FrameDecoder(mode: .helloReply).next(from: &buffer)
+        if frame.flatMap({ try? Hello(from: $0) }) != reply { fail("the codec changes a hello") }
+        return reply
+    }
+
+    /// Tells a node why its dial has led to no connection.
+    func report(
+        _ decision: Handshake.DiallerDecision, on reply: Hello, to process: SimulatedProcess, dialling member: MemberID
+    ) {
+        switch decision {
+        case .accept, .close: break
+        case .retire:
+            checkAbstention(of: process, dialling: member)
+            arrive(.foundSuccessor(reply), at: process)
+        case .storeRejected: arrive(.storeRejected(reply), at: process)
+        case .unknownToPeer:
+            coverage[.unknownToPeer] += 1
+            arrive(.unknownToPeer(reply), at: process)
+            if process.shell.cluster == .zero { verifyOwnIdentity(process) }
         }
     }
 

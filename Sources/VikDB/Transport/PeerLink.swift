@@ -223,19 +223,22 @@ final class PeerLink: PeerConnectionOwner {
 
     func connection(_ connection: PeerConnection, received frame: Frame) throws(WireError) {
         let hello = try Hello(from: frame)
-        if let rejection = transport.rejection(of: hello, dialled: (member, channel)) {
-            if rejection.isBySuccessor { transport.delegate.transportFoundSuccessor(hello) }
-            if rejection.isByStrangers { transport.delegate.transportIsUnknown(to: hello) }
-            return connection.end(CloseReason(cause: rejection.cause, fault: rejection.fault))
-        }
-        if hello.isStoreRejected {
+        switch transport.handshake(receiving: hello).decideAsDialler(of: member, on: channel) {
+        case .accept: establish(connection, with: hello)
+        case .retire(let reason):
+            transport.delegate.transportFoundSuccessor(hello)
+            connection.end(reason)
+        case .storeRejected:
             connection.end(.storeRejected)
-            return transport.delegate.transportIsRejected(by: hello)
+            transport.delegate.transportIsRejected(by: hello)
+        case .unknownToPeer(let reason):
+            connection.end(reason)
+            transport.delegate.transportIsUnknown(to: hello)
+        case .close(let reason): connection.end(reason)
         }
-        if hello.isPeerUnknown {
-            connection.end(.unknownToPeer)
-            return transport.delegate.transportIsUnknown(to: hello)
-        }
+    }
+
+    private func establish(_ connection: PeerConnection, with hello: Hello) {
         connection.established(with: hello, allowing: .nothing)
         target.reached(at: connection.remoteAddress)
         open = connection

@@ -222,28 +222,16 @@ final class PeerListener: PeerConnectionOwner {
         guard !hello.isPeerUnknown else { throw .invalid("a hello with a flag that only a reply may have") }
         let announced = try HostPort.parse(hello.address).host
         guard connection.isNamed(announced) else { return connection.end(.otherName(announced)) }
-        var reply = transport.answer(to: hello)
-        if let rejection = transport.rejection(of: hello, dialled: nil) {
-            if rejection.mayBeNew, transport.delegate.transportAcquainted(hello) {
+        let handshake = transport.handshake(receiving: hello)
+        let decision = handshake.decideAsAcceptor()
+        let reply = handshake.reply(for: decision)
+        if case .reject(let rejection, let cause) = decision {
+            if rejection.mayBeMember, transport.delegate.transportAcquainted(hello) {
                 // It is a peer from now on, and will redial in a moment.
                 return connection.end(CloseReason(cause: "\(hello.nodeName) was previously unknown"))
             }
-            if rejection.isOfFormerMember {
-                reply.isPeerUnknown = true
-                send(reply, on: connection)
-            }
-            if rejection.isOfNewcomer {
-                reply = transport.rejection(to: hello)
-                reply.isPeerUnknown = true
-                send(reply, on: connection)
-            }
-            if rejection.isOfOtherStore, reply.understands(.storeRejection) {
-                reply.isStoreRejected = true
-                send(reply, on: connection)
-            }
-            if rejection.isOutdated { send(reply, on: connection) }
-            if rejection.isOfOtherCluster { send(transport.rejection(to: hello), on: connection) }
-            return connection.end(CloseReason(cause: rejection.cause))
+            send(reply, on: connection)
+            return connection.end(CloseReason(cause: cause))
         }
         forgetStranger(connection)
         let host = connection.remoteHost
@@ -265,7 +253,8 @@ final class PeerListener: PeerConnectionOwner {
         transport.delegate.transportAccepted(hello)
     }
 
-    private func send(_ reply: Hello, on connection: PeerConnection) {
+    private func send(_ reply: Hello?, on connection: PeerConnection) {
+        guard let reply else { return }
         var bytes = ByteBuffer()
         FrameEncoder.write(helloReply: reply, into: &bytes)
         connection.write(bytes)

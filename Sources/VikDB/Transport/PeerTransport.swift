@@ -297,15 +297,6 @@ package final class PeerTransport {
         identity.hello(to: peer, on: channel, delegate.localHello(to: peer))
     }
 
-    func answer(to hello: Hello) -> Hello {
-        identity.answer(to: hello, delegate.localHello(to: hello.member))
-    }
-
-    /// The reply to a dialler from another cluster.
-    func rejection(to hello: Hello) -> Hello {
-        identity.rejection(to: hello, delegate.localHello(to: hello.member))
-    }
-
     /// Ends links to other stores of `peer`'s member, because the store on record has dialled.
     func keepLinks(toStoreOf peer: Hello) {
         links[peer.member]?.keep(peer.store)
@@ -342,14 +333,10 @@ package final class PeerTransport {
         links[member]?.redial()
     }
 
-    func rejection(of hello: Hello, dialled: (member: MemberID, channel: PeerChannel)?) -> HelloRejection? {
-        let local = delegate.localHello(to: hello.member)
-        if let rejection = identity.rejection(of: hello, local, dialled: dialled, isPeer: { links[$0] != nil }) {
-            return rejection
-        }
-        return delegate.storeRejection(of: hello).map {
-            HelloRejection(cause: "\(hello.nodeName) at \(hello.address) \($0)", isOfOtherStore: true)
-        }
+    func handshake(receiving hello: Hello) -> Handshake {
+        Handshake(
+            identity, delegate.localHello(to: hello.member), received: hello, isFromPeer: links[hello.member] != nil,
+            storeRejection: delegate.storeRejection(of: hello))
     }
 
     /// Calls the delegate later, because it may be in the middle of a call to this transport.

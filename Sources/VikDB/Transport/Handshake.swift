@@ -1,0 +1,167 @@
+import VikWire
+
+/// Decides what a node does with a well-formed Hello or HelloReply, by the rules of `proto-spec.md`. It does no I/O, so
+/// the transport and the simulator share it.
+package struct Handshake {
+    package enum AcceptorDecision: Equatable {
+        case accept
+        /// `cause` has the same text for the same cause.
+        case reject(Rejection, cause: String)
+    }
+
+    /// The rows of the specification's table, and then the rejections that get no reply.
+    package enum Rejection {
+        case outdatedVersion
+        case predecessor
+        case otherCluster
+        case otherStore
+        case notAMember
+        /// It would bootstrap a cluster with the member that it expects here.
+        case newcomer
+        /// It has a cluster, and is unknown to this node, which has none.
+        case unknownCaller
+        case invalid
+
+        /// Whether the fault may be this node's own, because it lags behind or has lost its store.
+        package var mayBeMember: Bool { self == .notAMember || self == .unknownCaller }
+    }
+
+    package enum DiallerDecision: Equatable {
+        case accept
+        case retire(CloseReason)
+        /// This node's cluster has another store on record for it.
+        case storeRejected
+        /// The other side does not know this node, which may have to ask for its identity.
+        case unknownToPeer(CloseReason)
+        case close(CloseReason)
+    }
+
+    private let own: MemberIdentity
+    private let local: LocalHello
+    private let hello: Hello
+    private let isFromPeer: Bool
+    private let storeRejection: String?
+
+    /// - Parameters:
+    ///   - isFromPeer: whether this node knows the sender's member.
+    ///   - storeRejection: why this node rejects the sender's store for now, if it does.
+    package init(
+        _ own: MemberIdentity, _ local: LocalHello, received hello: Hello, isFromPeer: Bool, storeRejection: String?
+    ) {
+        self.own = own
+        self.local = local
+        self.hello = hello
+        self.isFromPeer = isFromPeer
+        self.storeRejection = storeRejection
+    }
+
+    // MARK: Acceptor
+
+    package func decideAsAcceptor() -> AcceptorDecision {
+        // Whichever member was meant, since a successor has other members at the same addresses.
+        if local.clusterID.succeeds(hello.clusterID) {
+            return .reject(.predecessor, cause: "\(sender) belongs to the cluster that this one has replaced")
+        }
+        guard let mismatch else { return .accept }
+        let isForThisNode = hello.peer == own.id
+        let isNewcomer = hello.clusterID == .zero && local.clusterID != .zero
+        let rejection: Rejection =
+            switch mismatch {
+            case .outdatedVersion: .outdatedVersion
+            case .otherCluster where isForThisNode: .otherCluster
+            case .otherStore: .otherStore
+            case .unknownMember where isOfOwnCluster && isForThisNode: .notAMember
+            case .unknownMember where isNewcomer, .otherReceiver where isNewcomer: .newcomer
+            case .unknownMember where hello.clusterID != .zero && local.clusterID == .zero: .unknownCaller
+            default: .invalid
+            }
+        return .reject(rejection, cause: describe(mismatch))
+    }
+
+    /// Nil if the connection closes without one.
+    package func reply(for decision: AcceptorDecision) -> Hello? {
+        var reply = own.answer(to: hello, local)
+        guard case .reject(let rejection, _) = decision else { return reply }
+        switch rejection {
+        case .outdatedVersion: break
+        case .predecessor, .otherCluster: reply = own.rejection(to: hello, local)
+        case .otherStore:
+            guard reply.understands(.storeRejection) else { return nil }
+            reply.isStoreRejected = true
+        case .notAMember: reply.isPeerUnknown = true
+        case .newcomer:
+            reply = own.rejection(to: hello, local)
+            reply.isPeerUnknown = true
+        case .unknownCaller, .invalid: return nil
+        }
+        return reply
+    }
+
+    // MARK: Dialler
+
+    package func decideAsDialler(of member: MemberID, on channel: PeerChannel) -> DiallerDecision {
+        if local.state == .entries, hello.clusterID.succeeds(local.clusterID) {
+            return .retire(
+                CloseReason(cause: "\(sender) belongs to the cluster that has replaced this one", fault: .otherCluster))
+        }
+        if hello.member == own.id { return .close(reason(for: .ownID)) }
+        if hello.member != member { return .close(reason(for: .otherSender)) }
+        if hello.channel != channel { return .close(reason(for: .otherChannel)) }
+        if let mismatch {
+            let hasCluster = local.clusterID != .zero || local.presumedClusterID != .zero
+            if mismatch == .untrustedFlag, !hasCluster { return .unknownToPeer(reason(for: mismatch)) }
+            return .close(reason(for: mismatch))
+        }
+        if hello.isStoreRejected { return .storeRejected }
+        return hello.isPeerUnknown ? .unknownToPeer(.unknownToPeer) : .accept
+    }
+
+    private func reason(for mismatch: Mismatch) -> CloseReason {
+        CloseReason(cause: describe(mismatch), fault: mismatch == .otherCluster ? .otherCluster : .rejected)
+    }
+
+    // MARK: Both sides
+
+    private enum Mismatch: Equatable {
+        case ownID, otherSender, otherChannel, otherCluster, unknownMember, ownName, outdatedVersion, otherReceiver
+        /// A flag rejects this node, but may come from another cluster.
+        case untrustedFlag
+        case otherStore(String)
+    }
+
+    private var sender: String { "\(hello.nodeName) at \(hello.address)" }
+    private var isOfOwnCluster: Bool { hello.clusterID == local.clusterID && hello.clusterID != .zero }
+
+    /// The first rule that the frame breaks.
+    private var mismatch: Mismatch? {
+        if hello.member == own.id { return .ownID }
+        if hello.clusterID != .zero, local.clusterID != .zero, !isOfOwnCluster { return .otherCluster }
+        if !isFromPeer { return .unknownMember }
+        if hello.nodeName == own.nodeName { return .ownName }
+        if hello.maxVersion < local.level.rawValue { return .outdatedVersion }
+        if hello.peer != own.id { return .otherReceiver }
+        let trustedCluster = local.clusterID == .zero ? local.presumedClusterID : local.clusterID
+        let isTrusted = hello.clusterID == trustedCluster && trustedCluster != .zero
+        if hello.isStoreRejected || hello.isPeerUnknown, !isTrusted { return .untrustedFlag }
+        return storeRejection.map(Mismatch.otherStore)
+    }
+
+    private func describe(_ mismatch: Mismatch) -> String {
+        switch mismatch {
+        case .ownID: "\(sender) has this node's own member id"
+        case .otherSender: "\(sender) answers, which is another member"
+        case .otherChannel: "\(sender) replied for a different channel"
+        case .otherCluster: "\(sender) belongs to another cluster"
+        case .unknownMember: "\(sender) is not a member of this cluster"
+        case .ownName: "\(sender) has this node's own -node-id"
+        case .outdatedVersion:
+            "\(sender) speaks version \(hello.maxVersion) of the protocol, and this cluster needs \(local.level): "
+                + "start it with a newer vikdb"
+        case .otherReceiver: "\(sender) means to reach another member"
+        case .untrustedFlag where hello.isStoreRejected:
+            "\(sender) refuses this node's store, but may belong to another cluster"
+        case .untrustedFlag: "\(sender) does not know this node, but may belong to another cluster"
+        case .otherStore(let reason): "\(sender) \(reason)"
+        }
+    }
+}

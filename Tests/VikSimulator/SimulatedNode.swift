@@ -16,6 +16,8 @@ package final class SimulatedNode {
     var member: MemberID
     /// False once the machine is decommissioned: it never bootstraps again, even if it is reused.
     var isFounder: Bool
+    /// Whether it founds a cluster only while it has a `FoundersFile`.
+    var isInstalled = false
     /// Replaces the founders' addresses in this node's `-cluster`, which a restore can leave outdated.
     var listedFounders: [String]?
     var disk = MemoryFileSystem()
@@ -89,6 +91,7 @@ struct Claims {
     var vote = MemberID.none
     /// The log is durable up to here.
     var durable: LogIndex = 0
+    var hasRemovedFounders = false
     /// How the last process ended: its log and hard state, durable or not.
     private(set) var atEnd: (log: LogShadow, hardState: HardState)?
     /// The highest index at which the disk may have counted towards a quorum, once its process has ended. A leader

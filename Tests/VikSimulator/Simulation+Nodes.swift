@@ -22,7 +22,6 @@ extension Simulation {
         // A spare does not start before it is a member: until then it would only ask for its identity.
         guard node.process == nil, violation == nil, node.member != .none else { return }
         node.isRestartDue = false
-        guard !node.disk.exists(SimulatedNode.logDirectory + "/" + StoreIdentity.retiredName) else { return }
         replaceOlderCopy(of: node)
         if isFaulty, profile.faults.contains(.crash), node.rollback == nil, chance(10) { crashInRecovery(node) }
         judging(node) { run(node) }
@@ -42,6 +41,7 @@ extension Simulation {
                 if recovered.state.lastIndex > recovered.engine.appliedIndex { coverage[.logReplayed] += 1 }
             }
             checkRecovered(recovered, of: node, stores.id)
+            try readFoundersFile(of: node, hasEntries: recovered.state.lastIndex > 0)
             node.store = stores.id
             let isForgetful = profile.http != nil && node.position == 0
             let process = SimulatedProcess(
@@ -68,7 +68,10 @@ extension Simulation {
                     + "engine to \(process.engine.appliedIndex)")
             afterTurn(process)
             scheduleTick(process)
+            scheduleFoundersRemoval(by: process)
             scheduleConnecting(process, after: draw(0...5_000))
+        } catch .retired where node.isFormer {
+            coverage[.retiredStoresRejected] += 1
         } catch .full where node.disk.capacity < .max {
             // The node exits with that error, and its operator frees some space.
             node.disk.capacity = .max
@@ -110,6 +113,8 @@ extension Simulation {
                 walDirectory: SimulatedNode.logDirectory, tableDirectory: SimulatedNode.tableDirectory,
                 fileSystem: node.disk, using: &random)
             _ = try open(node)
+        } catch .retired where node.isFormer {
+            coverage[.retiredStoresRejected] += 1
         } catch {
             let isExpected = node.disk.hasReachedCrashPoint || node.disk.capacity < .max
             if !isExpected { fail("\(node.nodeName) cannot open its stores: \(error)") }
@@ -200,7 +205,7 @@ extension Simulation {
         process.gateway?.wake()
         if let failure = process.shell.failure {
             if case .retired = failure {
-                retire(process.node)
+                retire(process.node, because: failure)
             } else if case .rolledBack = failure, process.node.rollback != nil {
                 noticeRollback(of: process, failure)
             } else if process.node.expectsFailure {
@@ -238,7 +243,7 @@ extension Simulation {
         end(process, keep: keep ?? drawKeep(), restartAfter: delay)
     }
 
-    private func end(_ process: SimulatedProcess, keep: MemoryFileSystem.Keep, restartAfter delay: UInt64?) {
+    func end(_ process: SimulatedProcess, keep: MemoryFileSystem.Keep, restartAfter delay: UInt64?) {
         let node = process.node
         trace.note(5, UInt64(node.position), text: "\(node.nodeName) ends, keeping \(keep)")
         // Responses that have already left the node still count.

@@ -57,16 +57,12 @@ extension Simulation {
         run(for: profile.faultyTime / 2)
     }
 
-    /// Ends a node as its program does. It never starts on that disk again.
-    func retire(_ node: SimulatedNode) {
+    /// Ends a node as its program does. A service manager may then try to start it again.
+    func retire(_ node: SimulatedNode, because failure: StorageError) {
         guard node.isFormer, node.hasSuccessor else { return fail("\(node.nodeName) retires without a successor") }
         coverage[.retirements] += 1
-        crash(node, restartAfter: nil)
-        do {
-            try StoreIdentity.retire([SimulatedNode.logDirectory, SimulatedNode.tableDirectory], node.disk)
-        } catch {
-            fail("\(node.nodeName) cannot retire: \(error)")
-        }
+        crash(node, restartAfter: draw(10_000...500_000))
+        preventRestart(of: node, after: failure)
     }
 
     /// A node whose first dial finds the successor within a second has cast no vote, not even for itself. So such nodes

@@ -140,6 +140,7 @@ extension Simulation {
         coverage[.rollbacksNoticed] += 1
         process.node.rollback?.isNoticed = true
         crash(process.node, restartAfter: profile.restoresBackups ? draw(10_000...500_000) : nil)
+        preventRestart(of: process.node, after: failure)
     }
 
     /// A node rejects to start if its tables hold entries that its rolled-back log lacks.

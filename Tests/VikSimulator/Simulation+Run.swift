@@ -58,6 +58,7 @@ extension Simulation {
     }
 
     private func runAll() {
+        if profile.seed % 4 == 2 { installFounders() }
         startAll()
         startClients()
         if profile.isBootstrapCalm {

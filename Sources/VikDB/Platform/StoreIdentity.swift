@@ -140,10 +140,18 @@ package final class StoreIdentity: Sendable {
         [fileName, retiredName].contains { fileSystem.exists(directory + "/" + $0) }
     }
 
-    /// Keeps nodes from ever starting on the store again.
-    package static func retire(_ directories: [String], _ fileSystem: any FileSystem) throws(StorageError) {
-        for directory in directories where fileSystem.exists(directory + "/" + fileName) {
-            try fileSystem.replaceFile(at: directory + "/" + retiredName, by: directory + "/" + fileName)
+    /// Retires or quarantines the store if `failure` calls for that. The evidence may be gone at the next start.
+    package static func preventRestart(
+        after failure: StorageError, walDirectory: String, tableDirectory: String, fileSystem: any FileSystem
+    ) throws(StorageError) {
+        switch failure {
+        case .retired:
+            for directory in [walDirectory, tableDirectory] where fileSystem.exists(directory + "/" + fileName) {
+                try fileSystem.replaceFile(at: directory + "/" + retiredName, by: directory + "/" + fileName)
+            }
+        case .rolledBack(_, let reason):
+            try StoreQuarantine(logDirectory: walDirectory, fileSystem: fileSystem).impose(reason: reason)
+        case .io, .full, .locked, .corrupt, .incompatible: break
         }
     }
 

@@ -89,7 +89,7 @@ struct NodeInstallation {
     }
 
     private var foundersFile: File {
-        let path = FoundersFile(in: layout.dataDirectory).path
+        let path = FoundersFile(in: layout.dataDirectory, fileSystem: PosixFileSystem()).path
         return File(path: path, contents: FoundersFile.contents(listing: bundle.peers), isSecret: false)
     }
 

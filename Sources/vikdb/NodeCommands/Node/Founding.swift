@@ -1,6 +1,7 @@
 import Logging
 import NIOCore
 import VikClientCommands
+import VikCommandLine
 import VikDB
 import VikPlatform
 import VikService
@@ -18,12 +19,14 @@ struct Founding {
     /// Nil for a node without `-join`.
     init?(_ flags: Flags) throws(StartError) {
         guard flags.main.join != nil else { return nil }
-        file = FoundersFile(in: flags.main.dataDir)
+        file = FoundersFile(in: flags.main.dataDir, fileSystem: PosixFileSystem())
         absent = Array(flags.replication.bootstrapWithout.joined())
         do {
-            founders = try file.read()
+            founders = try file.read().map { try FlagValues.cluster(String($0[...].trimmed)) }
+        } catch let error as StorageError {
+            throw .flags("\(error)")
         } catch {
-            throw .flags(error.sentence)
+            throw .flags("\(file.path): \(error)")
         }
     }
 
@@ -47,14 +50,14 @@ struct Founding {
         settings.replication?.start = .bootstrap(start)
     }
 
-    /// An entry that is applied is also durable, so from then on the store itself names the members.
     func removeFileAfterFirstEntry(of node: Node, logger: Logger) {
         guard founders != nil else { return }
         let advice = "remove \(file.path) once the cluster runs, or an emptied store could found another"
         let hasStarted = DetachedThread.run { [file] in
-            while node.status.appliedIndex == 0 { sleepThread(for: Self.pollInterval) }
             do {
-                try file.remove()
+                while try !file.removeIfUsed(appliedIndex: node.status.appliedIndex) {
+                    sleepThread(for: Self.pollInterval)
+                }
             } catch {
                 logger.error("\(advice): \(error)")
             }

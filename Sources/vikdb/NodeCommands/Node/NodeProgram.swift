@@ -186,18 +186,8 @@ enum NodeProgram {
 
     private static func exitIfFailed(_ failure: StorageError?, _ flags: Flags) {
         guard let failure else { return }
-        switch failure {
-        case .retired: reject(Retirement.retire(flags.directories, because: failure), status: Retirement.exitStatus)
-        case .rolledBack(_, let reason):
-            let quarantine = StoreQuarantine(logDirectory: flags.directories.walPath, fileSystem: PosixFileSystem())
-            do {
-                try quarantine.impose(reason: reason)
-            } catch {
-                reject("\(failure). It could not be quarantined (\(error)), so keep it stopped", status: EXIT_FAILURE)
-            }
-        default: break
-        }
-        reject(failure.withRemedy, status: EXIT_FAILURE)
+        let (message, status) = StoreFailure.record(failure, in: flags.directories)
+        reject(message, status: status)
     }
 
     private static func announce(_ node: Node, _ flags: Flags, _ logger: Logger) {

@@ -1,0 +1,42 @@
+import NIOCore
+import VikWire
+
+/// The right to found a cluster. It lies on the data disk, and the node removes it once its store has an entry. So an
+/// emptied or unmounted disk never founds a second cluster.
+package struct FoundersFile: Sendable {
+    private static let maxBytes: UInt64 = 1 << 20
+
+    private let directory: String
+    private let fileSystem: any FileSystem
+
+    package init(in dataDirectory: String, fileSystem: any FileSystem) {
+        directory = dataDirectory
+        self.fileSystem = fileSystem
+    }
+
+    package var path: String { directory + "/founders" }
+
+    package static func contents(listing founders: [HostPort]) -> [UInt8] {
+        Array((founders.map(\.description).joined(separator: ",") + "\n").utf8)
+    }
+
+    /// A value for `-cluster`; nil if there is no such file.
+    package func read() throws(StorageError) -> String? {
+        guard fileSystem.exists(path) else { return nil }
+        let file = try fileSystem.open(path, .read)
+        let size = try file.size()
+        guard size <= Self.maxBytes else { throw .incompatible(path: path, reason: "is too large for a list of nodes") }
+        let bytes = try file.bytes(at: 0, count: Int(size))
+        return String(decoding: SavedText.plain(Array(bytes.readableBytesView)), as: UTF8.self)
+    }
+
+    /// An entry that is applied is also durable, so from then on the store itself names the members.
+    ///
+    /// - Returns: false if the node still needs the file.
+    package func removeIfUsed(appliedIndex: LogIndex) throws(StorageError) -> Bool {
+        guard appliedIndex > 0 else { return false }
+        try fileSystem.remove(path)
+        try fileSystem.syncDirectory(directory)
+        return true
+    }
+}

@@ -105,6 +105,8 @@ package struct LocalHello: Equatable, Sendable {
     package var level: Level
     /// The highest level to which this node lets its cluster rise.
     package var highestLevel: Level
+    /// Whether the log records any store for the peer. It is never sent.
+    package var hasPeerStoreOnRecord: Bool = false
 
     package init(
         clusterID: ClusterID, presumedClusterID: ClusterID = .zero, state: StoreState,

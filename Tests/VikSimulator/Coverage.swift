@@ -81,6 +81,8 @@ package struct Coverage: Sendable {
         case retiredStoresRejected = "starts that a retired store prevented"
         case crashInMarking = "crashes while a store was retired or quarantined"
         case crashInFounding = "crashes of nodes that had the right to found a cluster"
+        case drillsAdded = "drills that answered at the address of a new member"
+        case drillsMisdialled = "drills that a member's name led to"
         case otherClustersRejected = "dialled by a member of the other cluster"
         case successorsGrown = "members added to them"
         case backups = "backups that were read to their end"

@@ -18,6 +18,7 @@ package final class SimulatedNode {
     var isFounder: Bool
     /// Whether it founds a cluster only while it has a `FoundersFile`.
     var isInstalled = false
+    var hasRun = false
     /// Replaces the founders' addresses in this node's `-cluster`, which a restore can leave outdated.
     var listedFounders: [String]?
     var disk = MemoryFileSystem()
@@ -223,6 +224,10 @@ final class SimulatedProcess {
 
     func hello(to peer: MemberID) -> Hello {
         identity.hello(to: peer, on: .control, shell.localHello(to: peer))
+    }
+
+    func decide(on reply: Hello, dialling member: MemberID, at address: String) -> Handshake.DiallerDecision {
+        handshake(receiving: reply).decideAsDialler(of: member, at: address, on: .control)
     }
 
     func handshake(receiving hello: Hello) -> Handshake {

@@ -28,7 +28,7 @@ extension Simulation {
         switch fault {
         case .crash:
             crash(node, restartAfter: draw(10_000...1_500_000))
-            if chance(20) { judging(node) { recoverCopy(of: node) } }
+            if chance(hasDrills ? 60 : 20) { judging(node) { recoverCopy(of: node) } }
         case .leave: crash(node, restartAfter: draw(1_000_000...6_000_000))
         case .cutAppends:
             coverage[.appendsCutOff] += 1

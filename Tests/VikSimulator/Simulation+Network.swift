@@ -134,7 +134,11 @@ extension Simulation {
     private func dial(_ peer: SimulatedNode, from process: SimulatedProcess) {
         // A slow reply gives the former members time for an election.
         if process.node.isFormer, !peer.isFormer, now < process.successorRepliesAt { return }
-        connect(process, to: peer)
+        if process.connected[peer.position] == nil, let drill = drill(at: peer) {
+            dial(drill, from: process)
+        } else {
+            connect(process, to: peer)
+        }
         // A paused node or a cut link does not even refuse the connection.
         guard !process.untriedPeers.isEmpty, !peer.isPaused, network.connects(process.node.position, peer.position)
         else { return }
@@ -154,7 +158,10 @@ extension Simulation {
         let acknowledged = process.shell.core.acknowledgedLog(of: member)
         let hello = process.hello(to: member)
         guard let answer = reply(to: hello, at: target) else { return }
-        let decision = process.handshake(receiving: answer).decideAsDialler(of: member, on: .control)
+        let decision = process.decide(on: answer, dialling: member, at: target.address)
+        if case .close = decision, mustRetire(process, dialling: member, at: target) {
+            fail("\(process.node.nodeName) does not retire for its successor")
+        }
         guard decision == .accept else { return report(decision, on: answer, to: process, dialling: member) }
         if process.node.isFormer != peer.isFormer {
             fail("\(process.node.nodeName) talks to a member of another cluster")
@@ -201,9 +208,9 @@ extension Simulation {
     ) {
         switch decision {
         case .accept, .close: break
-        case .retire:
+        case .retire(let reason):
             checkAbstention(of: process, dialling: member)
-            arrive(.foundSuccessor(reply), at: process)
+            arrive(.foundSuccessor(cause: reason.description), at: process)
         case .storeRejected: arrive(.storeRejected(reply), at: process)
         case .unknownToPeer:
             coverage[.unknownToPeer] += 1

@@ -56,6 +56,7 @@ extension Simulation {
                 seed: random.next(),
                 clock: makeClock(), wallClock: profile.http == nil ? nil : makeWallClock())
             node.process = process
+            node.hasRun = true
             if node.isFormer {
                 process.successorRepliesAt = now + draw(0...900_000)
                 process.firstSecondEndsAt = now + 1_000_000

@@ -10,10 +10,12 @@ extension Simulation {
     private static let recoveryTime: UnixTime = 1_800_000_000
 
     /// Occasionally, the disk of a node that has just crashed is copied and recovered as a separate cluster, as if the
-    /// others never came back. The simulated cluster is unaffected.
+    /// others never came back. It may run as a drill, which must not affect the simulated cluster.
     func recoverCopy(of node: SimulatedNode) {
         guard node.process == nil, node.rollback == nil else { return }
-        if recover(node, on: node.disk.copy(), fences: false) != nil { coverage[.recoveries] += 1 }
+        guard let recovered = recover(node, on: node.disk.copy(), fences: hasDrills)?.configuration else { return }
+        coverage[.recoveries] += 1
+        if hasDrills { startDrill(with: recovered) }
     }
 
     /// All nodes lose power, a majority of the disks appear lost for good, and an operator recovers the most up-to-date

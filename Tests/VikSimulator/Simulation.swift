@@ -34,6 +34,7 @@ package final class Simulation {
     /// Each member's last seen role, and the removed members.
     var roles: [MemberID: MemberRole] = [:]
     var removed: Set<MemberID> = []
+    var drills: [Drill] = []
     var clients: ClientState
     /// The current network and disk fault settings: the profile's, or none.
     var hostility: SimulationProfile

@@ -36,7 +36,7 @@ package enum NodeInput: Sendable {
     /// A member of this cluster says that another store is on record for this node.
     indirect case storeRejected(Hello)
     /// The node at a member's address belongs to a cluster that was recovered from this one.
-    indirect case foundSuccessor(Hello)
+    indirect case foundSuccessor(cause: String)
     /// The log lane wrote and synced a group.
     case persisted(sequence: UInt64, duration: TimeAmount)
     /// The log lane saved the hard state of a group, but the disk has no space for its entries.

@@ -254,10 +254,12 @@ extension NodeShell {
 
     /// What this node says about its store in a handshake.
     package func localHello(to member: MemberID) -> LocalHello {
-        LocalHello(
+        var local = LocalHello(
             clusterID: clusterID, presumedClusterID: core.presumedClusterID, state: core.storeState,
             recordedStore: core.bootstrapStore(of: member), logEnd: core.logEnd, level: level,
             highestLevel: highestLevel)
+        local.hasPeerStoreOnRecord = core.hasStoreOnRecord(member)
+        return local
     }
 
     /// Why this node rejects a member's store for now; nil if it accepts it.
@@ -273,12 +275,11 @@ extension NodeShell {
         events.isRejected(StoreTexts.rejected(by: hello.nodeName, timeout: options.raft.usedStoreTimeout))
     }
 
-    func retire(replacedBy hello: Hello) {
+    func retire(because cause: String) {
         guard phase.isLogOpen else { return }
         let end = core.logEnd
         let reason =
-            "this node retires, since \(hello.nodeName) at \(hello.address) belongs to a recovered cluster that has "
-            + "replaced its own. Its log ends with version \(end.durableIndex) of term \(end.durableTerm)"
+            "this node retires, since \(cause). Its log ends with version \(end.durableIndex) of term \(end.durableTerm)"
         fail(.retired(path: upkeep.logDirectory, reason: reason))
     }
 

@@ -220,7 +220,7 @@ package final class NodeShell {
             let isFirstTime = rejections.noteUnknown()
             if isFirstTime { events.isUnknown(to: hello) }
         case .storeRejected(let hello): noteRejected(by: hello)
-        case .foundSuccessor(let hello): retire(replacedBy: hello)
+        case .foundSuccessor(let cause): retire(because: cause)
         case .acquainted(let hello): acquaint(hello)
 
         case .persisted(let sequence, let duration):

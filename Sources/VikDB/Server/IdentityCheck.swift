@@ -10,6 +10,12 @@ import VikWire
 ///
 /// A node's identity is fixed while it runs, so it restarts to adopt the correct one. Bound to the node's loop.
 final class IdentityCheck {
+    struct Affiliation {
+        /// The node's presumed cluster; zero if there is none.
+        let cluster: ClusterID
+        let hasEntries: Bool
+    }
+
     private static let rest = TimeAmount.seconds(30)
 
     private let own: MemberIdentity
@@ -52,9 +58,8 @@ final class IdentityCheck {
 
     /// - Parameters:
     ///   - members: members to ask, in addition to those already being asked.
-    ///   - cluster: returns the node's presumed cluster when the response arrives. If there is none, the node restarts
-    ///     even if its member id is unchanged.
-    func start(asking members: [HostPort], cluster: @escaping () -> ClusterID) {
+    ///   - current: called when the response arrives.
+    func start(asking members: [HostPort], current: @escaping () -> Affiliation) {
         guard !isOver, NIODeadline.now() >= restsUntil else { return }
         var all = rounds == nil ? firstAsked : asked
         for member in members where !all.contains(member) && member != own.address { all.append(member) }
@@ -65,7 +70,7 @@ final class IdentityCheck {
         let join = NodeSettings.Join(members: all, port: own.address?.port ?? 0, advertised: own.address)
         let request = JoinRequest(store: own.store, nodeName: own.nodeName)
         let rounds = JoinRounds(join, request, eventLoop: eventLoop, options: options, logger: logger) { [weak self] in
-            self?.finish($0, in: cluster())
+            self?.finish($0, current())
         }
         self.rounds = rounds
         rounds.start()
@@ -77,14 +82,19 @@ final class IdentityCheck {
         rounds = nil
     }
 
-    private func finish(_ answer: JoinedMember, in cluster: ClusterID) {
+    private func finish(_ answer: JoinedMember, _ current: Affiliation) {
         rounds?.stop()
         rounds = nil
+        guard !isOver, let member = answer.configuration.member(answer.id) else { return }
+        let cluster = answer.configuration.clusterID
+        let isAddedAgain = cluster == current.cluster && answer.id != own.id
+        // A node without entries has nothing that a recovery could lose.
+        let followsRecovery = !current.hasEntries && cluster.succeeds(current.cluster)
         // Another cluster may have nodes at former addresses of this one.
-        guard !isOver, cluster == .zero || answer.id != own.id && answer.configuration.clusterID == cluster,
-            let member = answer.configuration.member(answer.id)
-        else { return }
-        guard isJoining || HostPort.areSame(member.address, own.address?.description ?? "") else {
+        guard current.cluster == .zero || isAddedAgain || followsRecovery else { return }
+        // A drill may have a member of the same name.
+        let mayMove = isJoining && !followsRecovery
+        guard mayMove || HostPort.areSame(member.address, own.address?.description ?? "") else {
             // Another machine has taken this one's place, or the two share a name.
             if !isElsewhere {
                 logger.warning(
@@ -97,7 +107,7 @@ final class IdentityCheck {
         }
         isOver = true
         logger.notice(
-            answer.id == own.id
+            answer.id == own.id || followsRecovery
                 ? "this node is a member of a cluster, whose data its store does not have: restarting as a new member"
                 : "the cluster has removed this node and added it again: restarting as a new member",
             metadata: ["member": "\(answer.id)", "former": "\(own.id)"])

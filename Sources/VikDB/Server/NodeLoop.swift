@@ -229,7 +229,9 @@ final class NodeLoop: TransportDelegate, NIOScheduledCallbackHandler {
     /// A member of a cluster does not know this node, or knows it although its store is empty.
     private func verifyOwnIdentity(from member: Hello) {
         let members = shell.knownPeers.map(\.address) + [member.address]
-        identityCheck?.start(asking: members.compactMap { try? HostPort.parse($0) }) { [unowned self] in shell.cluster }
+        identityCheck?.start(asking: members.compactMap { try? HostPort.parse($0) }) { [unowned self] in
+            IdentityCheck.Affiliation(cluster: shell.cluster, hasEntries: shell.core.storeState == .entries)
+        }
     }
 
     func transportIsRejected(by peer: Hello) {
@@ -237,8 +239,8 @@ final class NodeLoop: TransportDelegate, NIOScheduledCallbackHandler {
         schedulePump()
     }
 
-    func transportFoundSuccessor(_ reply: Hello) {
-        handle(.foundSuccessor(reply))
+    func transportFoundSuccessor(cause: String) {
+        handle(.foundSuccessor(cause: cause))
         schedulePump()
     }
 

@@ -45,6 +45,7 @@ package struct PeerStatus: Equatable, Sendable {
         switch outgoing.state {
         case .up: nil
         case .unexplained: "still connecting"
+        case .failed(.otherCluster, let error): "another cluster; \(error); check the address, and that node's directories"
         case .failed(let fault, let error): "\(fault.words); \(advice(on: fault) ?? error)"
         }
     }
@@ -67,8 +68,7 @@ package struct PeerStatus: Equatable, Sendable {
         case .refused: incoming.isUp ? "\(Self.oneWayAdvice) and the address" : "start it, or check the address"
         case .nameNotFound: "check the spelling and DNS"
         case .secret: "give all nodes the same -cluster-secret-file"
-        case .otherCluster: "check the address, and that node's directories"
-        case .certificate, .rejected, .closed: nil
+        case .otherCluster, .certificate, .rejected, .closed: nil
         }
     }
 }

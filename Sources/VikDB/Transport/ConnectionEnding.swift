@@ -46,6 +46,11 @@ package struct CloseReason: Error, Equatable {
         Self(cause: violationCause, detail: error.description, fault: .rejected)
     }
 
+    /// A name may lead to another machine than the one that a reply announces.
+    func naming(host: String) -> Self {
+        Self(cause: cause, detail: "its reply came from \(host)", fault: fault)
+    }
+
     var isViolation: Bool { cause == Self.violationCause }
 
     /// The node rejects a well-formed message from the peer.

@@ -60,7 +60,7 @@ package struct Handshake {
     package func decideAsAcceptor() -> AcceptorDecision {
         // Whichever member was meant, since a successor has other members at the same addresses.
         if local.clusterID.succeeds(hello.clusterID) {
-            return .reject(.predecessor, cause: "\(sender) belongs to the cluster that this one has replaced")
+            return .reject(.predecessor, cause: "\(sender) belongs to the cluster that this one was recovered from")
         }
         guard let mismatch else { return .accept }
         let isForThisNode = hello.peer == own.id
@@ -99,11 +99,9 @@ package struct Handshake {
 
     // MARK: Dialler
 
-    package func decideAsDialler(of member: MemberID, on channel: PeerChannel) -> DiallerDecision {
-        if local.state == .entries, hello.clusterID.succeeds(local.clusterID) {
-            return .retire(
-                CloseReason(cause: "\(sender) belongs to the cluster that has replaced this one", fault: .otherCluster))
-        }
+    /// - Parameter address: as it was dialled, before any name was resolved.
+    package func decideAsDialler(of member: MemberID, at address: String, on channel: PeerChannel) -> DiallerDecision {
+        if hello.clusterID.succeeds(local.clusterID) { return decide(onSuccessorOf: member, at: address) }
         if hello.member == own.id { return .close(reason(for: .ownID)) }
         if hello.member != member { return .close(reason(for: .otherSender)) }
         if hello.channel != channel { return .close(reason(for: .otherChannel)) }
@@ -114,6 +112,19 @@ package struct Handshake {
         }
         if hello.isStoreRejected { return .storeRejected }
         return hello.isPeerUnknown ? .unknownToPeer(.unknownToPeer) : .accept
+    }
+
+    /// A copy has every credential of its original, so only its address tells a drill from a real successor (invariant
+    /// 54).
+    private func decide(onSuccessorOf member: MemberID, at address: String) -> DiallerDecision {
+        func reason(_ relation: String) -> CloseReason {
+            CloseReason(cause: "\(sender) belongs to a recovered cluster that \(relation)", fault: .otherCluster)
+        }
+        guard local.state == .entries else { return .unknownToPeer(reason("this node has not joined")) }
+        guard hello.member == member, local.hasPeerStoreOnRecord, HostPort.areSame(hello.address, address) else {
+            return .close(reason("has taken no member's place, and may be a drill"))
+        }
+        return .retire(reason("has replaced this one"))
     }
 
     private func reason(for mismatch: Mismatch) -> CloseReason {

@@ -223,10 +223,11 @@ final class PeerLink: PeerConnectionOwner {
 
     func connection(_ connection: PeerConnection, received frame: Frame) throws(WireError) {
         let hello = try Hello(from: frame)
-        switch transport.handshake(receiving: hello).decideAsDialler(of: member, on: channel) {
+        let handshake = transport.handshake(receiving: hello)
+        switch handshake.decideAsDialler(of: member, at: target.address.description, on: channel) {
         case .accept: establish(connection, with: hello)
         case .retire(let reason):
-            transport.delegate.transportFoundSuccessor(hello)
+            transport.delegate.transportFoundSuccessor(cause: "\(reason.naming(host: connection.remoteHost))")
             connection.end(reason)
         case .storeRejected:
             connection.end(.storeRejected)
@@ -234,7 +235,7 @@ final class PeerLink: PeerConnectionOwner {
         case .unknownToPeer(let reason):
             connection.end(reason)
             transport.delegate.transportIsUnknown(to: hello)
-        case .close(let reason): connection.end(reason)
+        case .close(let reason): connection.end(reason.naming(host: connection.remoteHost))
         }
     }
 

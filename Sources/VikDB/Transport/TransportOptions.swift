@@ -109,8 +109,8 @@ package protocol TransportDelegate: AnyObject {
     /// A peer of this cluster replied that another store is on record for this node. The transport keeps dialling it,
     /// with the longest pause.
     func transportIsRejected(by peer: Hello)
-    /// The node at a peer's address replied that its cluster was recovered from this node's.
-    func transportFoundSuccessor(_ reply: Hello)
+    /// A cluster that was recovered from this node's has taken a peer's place.
+    func transportFoundSuccessor(cause: String)
     /// Called at each handshake. Returns why the peer's store is rejected for now, with the same text for the same
     /// cause, or nil if it is accepted.
     func storeRejection(of peer: Hello) -> String?

@@ -109,7 +109,7 @@ package final class TransportNode: Sendable {
             node.seen.withLock { $0.unknownTo.append(peer) }
         }
 
-        func transportFoundSuccessor(_ reply: Hello) {}
+        func transportFoundSuccessor(cause: String) {}
 
         func transportIsRejected(by peer: Hello) {
             node.seen.withLock { $0.rejectedBy.append(peer) }

@@ -28,6 +28,12 @@ extension RaftCore {
         membership.storeOnRecord(of: member, commit: commit)
     }
 
+    /// False for a member that has been added, but whose node no leader has reached.
+    package func hasStoreOnRecord(_ member: MemberID) -> Bool {
+        let pending = membership.latest?.member(member)?.store ?? .zero
+        return storeOnRecord(of: member) != nil || pending != .zero
+    }
+
     /// Whether `store` is the one on record for `member`.
     package func isOnRecord(_ store: StoreID, of member: MemberID) -> Bool {
         storeOnRecord(of: member) == store

@@ -100,7 +100,7 @@ package struct Bootstrap {
         if let doubledName {
             return "two members of -cluster have the -node-id \(doubledName): rename one of them"
         }
-        if let member = memberWithEntries {
+        if let member = memberWithEntries, strangers[member.member] == nil {
             return
                 "the store is empty but the cluster has data, according to \(Self.name(member)): waiting to be recorded by "
                 + "the leader, which requires a majority of the others"

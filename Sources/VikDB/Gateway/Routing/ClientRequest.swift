@@ -246,6 +246,7 @@ final class ClientRequest {
     func failure(ofRead rejection: Rejection) -> HTTPFailure {
         if case .reading(isStale: true, then: _) = state, rejection == .noQuorum { return .timeNotReached }
         return .read(rejected: rejection, mayBeStale: endpoint.traits.contains(.takesConsistency))
+            .explained(by: context.host.service)
     }
 
     // MARK: Writes that are sent more than once
@@ -255,6 +256,7 @@ final class ClientRequest {
 
     private func failure(ofWrite rejection: Rejection) -> HTTPFailure {
         let failure = HTTPFailure.write(rejected: rejection, redirect: context.redirection)
+            .explained(by: context.host.service)
         // An earlier attempt may still take effect, so this rejection does not mean that nothing was applied.
         guard let lost = retries?.lost, failure.location == nil else { return failure }
         return .write(unknown: lost)

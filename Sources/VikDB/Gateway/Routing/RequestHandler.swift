@@ -157,7 +157,7 @@ final class RequestContext {
         guard status.level < level else { return status }
         // Until it has caught up with a leader, a node does not know the level.
         let knowsLevel = status.leaderID != nil && !status.isCatchingUp
-        throw .read(rejected: knowsLevel ? .notEnabled : .noQuorum, mayBeStale: false)
+        throw .read(rejected: knowsLevel ? .notEnabled : .noQuorum, mayBeStale: false).explained(by: host.service)
     }
 
     /// The options that the client gave, with the node's default consistency if it gave none.

@@ -19,6 +19,16 @@ extension HTTPFailure {
         return failure
     }
 
+    /// A node without data waits for more than a majority, such as for every founder.
+    func explained(by service: any KeyValueService) -> HTTPFailure {
+        guard code == .noLeader else { return self }
+        let status = service.status
+        guard status.appliedIndex == 0, let trouble = status.trouble else { return self }
+        var failure = self
+        failure.message = "this node has no leader yet: " + trouble
+        return failure
+    }
+
     /// The response to a write that may still take effect. It has no `Retry-After`: whether to retry is for the client
     /// to decide.
     static func write(unknown reason: UnknownReason) -> HTTPFailure {

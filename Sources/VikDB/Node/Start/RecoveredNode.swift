@@ -143,6 +143,12 @@ package enum StoreAgreement {
                 reason: "its tables end at entry \(flushed.index), but the log in \(logDirectory) starts at entry "
                     + "\(log.firstIndex): the two directories do not belong together")
         }
+        if let lastTerm = log.termRuns.last?.term, lastTerm > log.hardState.term {
+            throw .corrupt(
+                path: logDirectory, offset: 0,
+                reason: "its hard state is at term \(log.hardState.term), but its log reaches term \(lastTerm), so the "
+                    + "file hard-state is an older copy")
+        }
         self = .logFollowsTheTables
     }
 }

@@ -45,7 +45,8 @@ package struct PeerStatus: Equatable, Sendable {
         switch outgoing.state {
         case .up: nil
         case .unexplained: "still connecting"
-        case .failed(.otherCluster, let error): "another cluster; \(error); check the address, and that node's directories"
+        case .failed(.otherCluster, let error):
+            "another cluster; \(error); check the address, and that node's directories"
         case .failed(let fault, let error): "\(fault.words); \(advice(on: fault) ?? error)"
         }
     }

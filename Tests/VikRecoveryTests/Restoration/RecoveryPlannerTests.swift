@@ -1,4 +1,5 @@
 import Testing
+import VikNode
 import VikRecovery
 import VikTestSupport
 import VikWire
@@ -59,9 +60,10 @@ import VikWire
             let starts = [LogPlace(term: 1, index: 1), LogPlace(term: 2, index: 11)].filter {
                 $0.term <= node.last.term
             }
+            let configuration = Configuration(
+                clusterID: cluster, members: node == .ofSuccessor ? [all[here]] : members(at: node.acknowledged))
             return RecoveryFacts.Store(
-                Configuration(
-                    clusterID: cluster, members: node == .ofSuccessor ? [all[here]] : members(at: node.acknowledged)),
+                [IndexedConfiguration(index: 1, configuration: configuration)],
                 member: all[here].id, last: node.last, committed: 8, termStarts: starts, canStart: true,
                 isQuarantined: isQuarantined)
         }
@@ -70,6 +72,7 @@ import VikWire
             guard let own = node.cluster else { return node == .down ? .silent("") : .empty }
             guard own == cluster else { return own.succeeds(cluster) ? .successor : .unknown("") }
             return .store(
+                .zero,
                 LogEnd(
                     term: 3, durableIndex: node.last.index, durableTerm: node.last.term, commitIndex: 8, commitTerm: 1))
         }
@@ -99,6 +102,7 @@ import VikWire
             for _ in 0..<16 {
                 switch runCommand() {
                 case .reject(.lossNotConfirmed(let names)): lost = names
+                case .reject(.historiesDiffer): lost.append("\(here)")
                 case .reject(.clusterNotChosen): origin = "1"
                 case .reject(.runElsewhere(let name)): move(to: Int(name)!)
                 case .reject(.unknownPeer(let name)) where nodes[Int(name)!] == .ofUnrelatedCluster:
@@ -132,7 +136,8 @@ import VikWire
         let reachable = max(inStores, archive?.index ?? 0)
         let hasMajority = 2 * nodes.count { $0.cluster == original } > nodes.count
         let isUnconfirmed = nodes.indices.contains { nodes[$0].cluster == nil && !person.lost.contains("\($0)") }
-        let mayRecover = !hasMajority && !nodes.contains(.ofSuccessor) && !isUnconfirmed
+        let kept = nodes.indices.count { nodes[$0].cluster == original && !person.lost.contains("\($0)") }
+        let mayRecover = 2 * kept <= nodes.count && !nodes.contains(.ofSuccessor) && !isUnconfirmed
         switch step {
         case .useStore: return mayRecover && own.acknowledged == reachable
         case .useArchive: return mayRecover && archive?.index == reachable
@@ -191,7 +196,7 @@ import VikWire
         }
         if case .contact(let members, _) = step() {
             let end = LogEnd(term: 2, durableIndex: 20, durableTerm: 2, commitIndex: 20, commitTerm: 2)
-            facts.peers["h1:1"] = members == [node] && remote != .empty ? .store(end) : .unknown("")
+            facts.peers["h1:1"] = members == [node] && remote != .empty ? .store(.zero, end) : .unknown("")
             if remote == .down || remote == .aheadButUnreachable { facts.peers["h1:1"] = .silent("") }
         }
         switch (remote, listing) {
@@ -212,6 +217,40 @@ import VikWire
         let person = Operator(
             nodes: [.current, .behind, .down, .down, .down], archive: nil, lost: ["2", "3", "4", name])
         #expect(person.runCommand() == .reject(rejection))
+    }
+
+    /// Entry 15 has recorded a new store for node 1, and node 2 is lost.
+    @Test(
+        arguments: [
+            (true, 15, false, RecoveryPlanner.Step.reject(.majorityExists)), (true, 15, true, .reject(.majorityExists)),
+            (true, 14, false, .useStore), (true, 14, true, .reject(.majorityUncertain(["1"]))),
+            (false, 20, false, .useStore),
+        ] as [(Bool, LogIndex, Bool, RecoveryPlanner.Step)])
+    func voterCountsOnlyIfItHoldsTheRecordOfItsStore(
+        hasNewStore: Bool, last: LogIndex, isCompacted: Bool, step: RecoveryPlanner.Step
+    ) {
+        var members = Operator(nodes: [.current, .behind, .down], archive: nil).members(at: 1)
+        let first = IndexedConfiguration(
+            index: 1, configuration: Configuration(clusterID: Self.original, members: members))
+        members[1].store = StoreID(high: 1, low: 1)
+        let second = IndexedConfiguration(
+            index: 15, configuration: Configuration(clusterID: Self.original, members: members))
+        let store = RecoveryFacts.Store(
+            isCompacted ? [second] : [first, second], member: members[0].id, last: Node.current.last, committed: 20,
+            termStarts: [LogPlace(term: 2, index: 11)], canStart: true)
+        var facts = RecoveryFacts(nodeName: "0", store: store, archives: [])
+        facts.diallers = []
+        let end = LogEnd(term: 2, durableIndex: last, durableTerm: 2, commitIndex: last, commitTerm: 2)
+        facts.peers = ["h1:1": .store(hasNewStore ? members[1].store : .zero, end), "h2:1": .silent("")]
+        #expect(RecoveryPlanner(facts, lost: ["2"], hasNoArchive: true, origin: nil).nextStep == step)
+    }
+
+    @Test(arguments: [LogPlace(term: 2, index: 5), LogPlace(term: 3, index: 15), LogPlace(term: 1, index: 30)])
+    func archiveOfAnotherHistoryWinsOnlyIfThisNodeIsNamedAsLost(archive: LogPlace) {
+        var person = Operator(nodes: [.current, .down, .down], archive: archive, lost: ["1", "2"])
+        #expect(person.runCommand() == .reject(.historiesDiffer))
+        person.lost.append("0")
+        #expect(person.runCommand() == .useArchive(0))
     }
 
     @Test func laterGenerationInAnArchiveWinsOnlyIfItIsChosen() {

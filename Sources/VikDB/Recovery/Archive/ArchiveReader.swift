@@ -19,6 +19,8 @@ package struct ArchiveReader {
         package var matchedBackups: Int = 0
     }
 
+    private static let comparedFiles = 4
+
     private var catalog: ArchiveCatalog
     private let storage: any ArchiveStorage
     private let scratch: () -> any FileSystem
@@ -35,6 +37,13 @@ package struct ArchiveReader {
         self.scratch = scratch
         self.options = options
         self.report = report
+    }
+
+    /// The entries of the last few files that begin before `index`, file by file. One file alone may hold nothing but
+    /// entries that any history has, such as a leader's first.
+    package func recentEntries(through index: LogIndex) throws(ArchiveError) -> [[Entry]] {
+        let files = catalog.periods.flatMap(\.runs).filter { $0.previous < index }.suffix(Self.comparedFiles)
+        return try files.map { file throws(ArchiveError) in Array(try storage.run(in: file).entries) }
     }
 
     // MARK: Restoring

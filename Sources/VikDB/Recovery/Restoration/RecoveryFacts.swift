@@ -2,45 +2,14 @@ import VikWire
 
 /// What `vikdb recover` knows about the copies of a cluster's data.
 package struct RecoveryFacts {
-    /// This machine's store.
-    package struct Store {
-        package let configuration: Configuration
-        package let member: MemberID
-        package let last: LogPlace
-        /// Known to be committed, or flushed.
-        package let committed: LogIndex
-        /// The first entry of each term in the log.
-        package let termStarts: [LogPlace]
-        /// False if it is retired or quarantined, or its recovery was interrupted.
-        package let canStart: Bool
-        package let isQuarantined: Bool
-
-        package init(
-            _ configuration: Configuration, member: MemberID, last: LogPlace, committed: LogIndex,
-            termStarts: [LogPlace], canStart: Bool, isQuarantined: Bool = false
-        ) {
-            self.configuration = configuration
-            self.member = member
-            self.last = last
-            self.committed = committed
-            self.termStarts = termStarts
-            self.canStart = canStart && !isQuarantined
-            self.isQuarantined = isQuarantined
-        }
-
-        /// Whether it has this committed entry, and so all before it.
-        package func contains(_ entry: LogPlace) -> Bool {
-            if committed >= entry.index { return true }
-            return last.index >= entry.index && termStarts.last { $0.index <= entry.index }?.term == entry.term
-        }
-    }
-
     /// The newest state of one cluster that an archive or a backup file can restore.
     package struct Archive {
         package let cluster: ClusterID
         package let last: LogPlace
         /// Nil until that state has been read, which may take long.
         package var configuration: Configuration?
+        /// Whether one of its entries was found to differ from that of this machine's log.
+        package var hasOtherEntries: Bool = false
 
         package init(cluster: ClusterID, last: LogPlace) {
             self.cluster = cluster
@@ -53,7 +22,7 @@ package struct RecoveryFacts {
         /// It is down, cut off, or waits without data, since such a node does not open its port.
         case silent(String)
         case empty
-        case store(LogEnd)
+        case store(StoreID, LogEnd)
         case successor
         /// Something runs there that may have data: a node of another cluster, or one that rejects the handshake.
         case unknown(String)
@@ -66,7 +35,7 @@ package struct RecoveryFacts {
             } else if reply.clusterID != cluster, reply.clusterID != .zero {
                 self = .unknown("it belongs to another cluster")
             } else {
-                self = reply.logEnd.map(Peer.store) ?? .unknown("it is too old to say what it holds")
+                self = reply.logEnd.map { .store(reply.store, $0) } ?? .unknown("it is too old to say what it holds")
             }
         }
     }

@@ -25,8 +25,12 @@ package struct RecoveryPlanner {
         case unknownPeer(String)
         /// After a rollback, the log that ends later need not contain the other.
         case quarantinedStoreNotComparable
+        /// The store and an archive have different entries at one index.
+        case historiesDiffer
         /// Starting this node is enough.
         case majorityExists
+        /// It is enough if the votes of these members count, which only an election can show.
+        case majorityUncertain([String])
         /// The stores of a majority are old copies, which would serve without what the archive has.
         case majorityLacksArchive
         case notAMember(String)
@@ -55,7 +59,7 @@ package struct RecoveryPlanner {
     package init(_ facts: RecoveryFacts, lost: [String], hasNoArchive: Bool, origin: String?) {
         let cluster = Self.cluster(in: facts, origin: origin)
         let store = facts.store?.configuration.clusterID == cluster ? facts.store : nil
-        let archives = facts.archives.enumerated().filter { $1.cluster == cluster && store?.contains($1.last) != true }
+        let archives = facts.archives.enumerated().filter { $1.cluster == cluster && store?.contains($1) != true }
         self.facts = facts
         self.lost = lost
         self.cluster = cluster
@@ -81,7 +85,9 @@ package struct RecoveryPlanner {
         guard uncontacted.isEmpty else { return .contact(uncontacted, cluster) }
         if let rejection = objectionFromPeers ?? objectionFromQuarantine { return .reject(rejection) }
         if let better = betterSurvivor { return .reject(.runElsewhere(better.label)) }
-        if let rejection = objectionFromMajority ?? objectionToLosses { return .reject(rejection) }
+        if let rejection = objectionFromHistory ?? objectionFromMajority ?? objectionToLosses {
+            return .reject(rejection)
+        }
         guard isArchiveSettled else { return .reject(.archiveNotNamed) }
         return newerArchive.map(Step.useArchive) ?? .useStore
     }
@@ -129,8 +135,23 @@ package struct RecoveryPlanner {
         return .unknown("it dials this node, but cannot be reached: \(cause)")
     }
 
-    private var survivors: [(member: Member, end: LogEnd)] {
-        others.compactMap { if case .store(let end) = peer($0) { ($0, end) } else { nil } }
+    /// Whether old members that know this copy's members will retire for a node that announces `address`.
+    package func retiresOldMembers(at address: String) -> Bool {
+        members.isEmpty || members.contains { $0.store != .zero && HostPort.areSame($0.address, address) }
+    }
+
+    private struct Survivor {
+        let member: Member
+        let store: StoreID
+        let last: LogPlace
+    }
+
+    private var survivors: [Survivor] {
+        others.compactMap { member in
+            guard case .store(let store, let end) = peer(member) else { return nil }
+            return Survivor(
+                member: member, store: store, last: LogPlace(term: end.durableTerm, index: end.durableIndex))
+        }
     }
 
     /// The other members that show no data.
@@ -156,23 +177,43 @@ package struct RecoveryPlanner {
         return newerArchive == nil && survivors.isEmpty ? nil : .quarantinedStoreNotComparable
     }
 
+    private var hasConflict: Bool {
+        facts.archives.contains { $0.cluster == cluster && store?.conflicts(with: $0) == true }
+    }
+
+    /// The operator chooses the archive by giving up this node's data.
+    private var objectionFromHistory: Rejection? {
+        hasConflict && !lost.contains(facts.nodeName) ? .historiesDiffer : nil
+    }
+
+    /// Whether this node's data takes no part, because there is none or the operator has given it up.
+    private var isOwnDataLost: Bool { store == nil || hasConflict }
+
     private var objectionFromMajority: Rejection? {
         let voters = members.filter { $0.role == .voter }.map(\.id)
-        var present = survivors.count { voters.contains($0.member.id) }
-        if store?.canStart == true, ownMember?.role == .voter { present += 1 }
-        let isStandalone = voters.isEmpty && store?.canStart == true
-        guard 2 * present > voters.count || isStandalone else { return nil }
-        return newerArchive == nil ? .majorityExists : .majorityLacksArchive
+        func isMajority(_ some: [Survivor]) -> Bool { 2 * some.count > voters.count }
+        var present = survivors
+        if let store, store.canStart, !isOwnDataLost {
+            if voters.isEmpty { return newerArchive == nil ? .majorityExists : .majorityLacksArchive }
+            if let ownMember { present.append(Survivor(member: ownMember, store: ownMember.store, last: store.last)) }
+        }
+        present.removeAll { !voters.contains($0.member.id) }
+        guard let store, newerArchive == nil else { return isMajority(present) ? .majorityLacksArchive : nil }
+        let votes = Dictionary(grouping: present) { store.vote(of: $0.member.id, store: $0.store, end: $0.last) }
+        let counting = votes[.counts] ?? []
+        let uncertain = votes[.uncertain] ?? []
+        if isMajority(counting) { return .majorityExists }
+        return isMajority(counting + uncertain) ? .majorityUncertain(uncertain.map(\.member.label)) : nil
     }
 
     private var objectionToLosses: Rejection? {
         var confirmed: Set<String> = []
-        let absent = (store == nil ? [ownMember].compactMap(\.self) : []) + missing
+        let absent = (isOwnDataLost ? [ownMember].compactMap(\.self) : []) + missing
         let nodes = others + members
         for name in lost {
             guard let member = nodes.first(where: { $0.nodeName == name || HostPort.areSame($0.address, name) })
             else {
-                if name == facts.nodeName, store == nil { continue }
+                if name == facts.nodeName, isOwnDataLost { continue }
                 return .notAMember(name)
             }
             guard absent.contains(member) else { return .notLost(member.label) }
@@ -185,9 +226,10 @@ package struct RecoveryPlanner {
     /// A committed entry is in every log that ends later than it in the same term, and in none that ends earlier. With
     /// a later term, only the log itself can tell.
     private var betterSurvivor: Member? {
-        let ends = survivors.map { (member: $0, last: LogPlace(term: $1.durableTerm, index: $1.durableIndex)) }
-        let better = ends.filter { _, last in
-            guard let newerArchive else { return store.map { last > $0.last } ?? true }
+        let better = survivors.filter { survivor in
+            let last = survivor.last
+            if let store, last <= store.last { return false }
+            guard let newerArchive else { return true }
             let archived = facts.archives[newerArchive].last
             return last.index >= archived.index && last.term >= archived.term
         }

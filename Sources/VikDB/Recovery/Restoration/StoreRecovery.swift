@@ -89,10 +89,25 @@ package final class StoreRecovery {
     package var committed: LogIndex { recovered.state.hardState.commit }
 
     package var facts: RecoveryFacts.Store {
-        let termStarts = recovered.state.termRuns.map { LogPlace(term: $0.term, index: $0.firstIndex) }
+        let state = recovered.state
+        let base = LogPlace(term: state.baseTerm, index: state.baseIndex)
+        let termStarts = [base] + state.termRuns.map { LogPlace(term: $0.term, index: $0.firstIndex) }
         return RecoveryFacts.Store(
-            configuration, member: member.id, last: last, committed: committed, termStarts: termStarts,
+            state.configurations, member: member.id, last: last, committed: committed, termStarts: termStarts,
             canStart: !store.isBegun && !store.isRetired, isQuarantined: store.quarantine.isActive)
+    }
+
+    /// Whether the log has another entry in place of one of these, which must be consecutive. After a rollback, even
+    /// entries of the same term can differ.
+    package func differs(from entries: [Entry]) throws(StorageError) -> Bool {
+        var shared = entries.filter { $0.index > recovered.state.baseIndex && $0.index <= last.index }[...]
+        while let first = shared.first, let end = shared.last {
+            let own = try recovered.log.read(
+                from: first.index, through: end.index, maxBytes: NodeOptions().maxApplyBytes)
+            guard !own.isEmpty, shared.starts(with: own) else { return true }
+            shared = shared.dropFirst(own.count)
+        }
+        return false
     }
 
     /// Makes this store the only member of a new cluster, with everything in its log, committed or not. Blocks until

@@ -54,6 +54,20 @@ final class ArchivedCopy {
         }
     }
 
+    /// Notes whether its last entries that the store's log also reaches are the same there.
+    func compare(with store: StoreRecovery) throws {
+        guard let archive, facts.cluster == store.configuration.clusterID else { return }
+        do {
+            facts.hasOtherEntries = try archive.recentEntries(through: store.last.index).contains(where: store.differs)
+        } catch let error as ArchiveError {
+            throw unreadable(error)
+        }
+    }
+
+    private func unreadable(_ error: any Error) -> CommandFailure {
+        CommandFailure("\(path) cannot be read: \(error). To go on without a damaged file, move it away", status: 2)
+    }
+
     /// Reads the whole state, which verifies it and shows its members.
     func read() throws(CommandFailure) {
         defer { StandardError.clearProgress() }
@@ -63,8 +77,7 @@ final class ArchivedCopy {
             while try backup.next() != nil {}
             facts.configuration = backup.configuration
         } catch {
-            throw CommandFailure(
-                "\(path) cannot be read: \(error). To go on without a damaged file, move it away", status: 2)
+            throw unreadable(error)
         }
     }
 

@@ -17,12 +17,16 @@ struct RecoverCommand: Subcommand {
               vikdb recover -archive ARCHIVE -lost node2,node3
 
             It uses the node in /etc/vikdb, unless you give -config or a directory. It compares that node's store, the \
-            other members and the archives, and shows them in a table. It changes nothing while a majority has its \
-            data, another survivor is further ahead, or a silent or empty member is missing from -lost.
+            other members and the archives, and shows them in a table. It changes nothing while a majority could \
+            elect a leader, another survivor is further ahead, the store and an archive contradict each other, or a \
+            silent or empty member is missing from -lost.
 
-            Otherwise it asks for confirmation, and makes this node the only member of a new cluster with the newest \
-            data. A store that it replaces is kept beside it. Start the node with its previous settings, and add \
-            members. Old members retire when they reach the new cluster. The command can be interrupted and repeated.
+            Otherwise it asks for confirmation, compares again, and makes this node the only member of a new cluster \
+            with the newest data. A store that it replaces is kept beside it. Start the node with its previous \
+            settings, start the others empty with -join, and add them. The command can be interrupted and repeated.
+
+            Old members retire when they find the new cluster at a member's address. So for a drill, use vikdb \
+            restore and another cluster secret.
 
             Without -lost, -archive, -no-archive and -config, it compares only the given directories of stopped \
             members, by default ./data, and recovers a single one. No old member then retires, so keep them off.
@@ -54,7 +58,8 @@ struct RecoverCommand: Subcommand {
         CommandFailure.report(as: "recover") { () throws(CommandFailure) in
             let confirm = { () throws(CommandFailure) in try self.confirm() }
             guard !recovery.isGiven else {
-                return try run(ClusterRecovery(target(), recovery, above: succession.floor, confirm: confirm))
+                let prompt = isConfirmed ? nil : confirm
+                return try run(ClusterRecovery(target(), recovery, above: succession.floor, confirm: prompt))
             }
             let isGiven = named.store != nil || !directories.isEmpty
             if !isGiven, access("./data", F_OK) != 0 {

@@ -9,12 +9,19 @@ struct RecoveryReport {
     let planner: RecoveryPlanner
     let copies: [ArchivedCopy]
 
-    private static let nextSteps: String =
-        "Start it with its previous settings. Then run vikdb setup finish, or add members with vikdb add."
-    static let resumed: String = "Finished the interrupted recovery of this node. " + nextSteps
+    private static func nextSteps(joining address: String = "and this node's address") -> String {
+        """
+        Start it with its previous settings.
+        With vikdb setup, start the other nodes empty, and run vikdb setup finish.
+        Otherwise start them empty with -join \(address), and run the vikdb add that each logs.
+        Do not start them with -cluster: they could found a second, empty cluster.
+        """
+    }
+
+    static let resumed: String = "Finished the interrupted recovery of this node. " + nextSteps()
 
     var unnecessary: String {
-        let verdict = "\nThis node is the only member of its cluster, and needs no recovery. " + Self.nextSteps
+        let verdict = "\nThis node is the only member of its cluster, and needs no recovery. " + Self.nextSteps()
         guard facts.clusters.count > 1 else { return verdict }
         return verdict + "\nTo recover another cluster in the table instead, name it with -from."
     }
@@ -35,7 +42,7 @@ struct RecoveryReport {
         }
         for member in planner.others.sorted(by: { $0.label < $1.label }) {
             switch planner.peer(member) {
-            case .store(let end):
+            case .store(_, let end):
                 let last = LogPlace(term: end.durableTerm, index: end.durableIndex)
                 append(member.label, planner.cluster, last, note: "runs at \(member.address)")
             case .silent(let cause): append(member.label, "no response at \(member.address): \(cause)")
@@ -54,19 +61,33 @@ struct RecoveryReport {
         return table.text
     }
 
-    func announcement(using source: String) -> String {
+    func announcement(using source: String, at address: String) -> String {
         let later = planner.cluster.flatMap(successor).map { "The writes of the later cluster \($0) are left out.\n" }
         return """
             \(table)
 
             \(later ?? "")\(LogText.escaped("\(facts.nodeName) will become the only member of a new cluster, from \(source)."))
-            Writes that only the lost members have are gone. Every old member that reaches this node will retire,
-            so if they are only cut off and still serve, this stops them when the network heals.
+            Writes that only the lost members have are gone.
+            \(fateOfOldMembers(address))
+            If this is a drill, stop here: use vikdb restore, and another cluster secret.
             """
     }
 
-    var result: String {
-        let done = "\nRecovered \(LogText.escaped(facts.nodeName)). \(Self.nextSteps)"
+    private func fateOfOldMembers(_ address: String) -> String {
+        guard planner.retiresOldMembers(at: address) else {
+            return """
+                Warning: this copy knows no member at \(address), so old members that return may not retire.
+                They would serve beside the new cluster. Keep them off, or recover at a member's recorded address.
+                """
+        }
+        return """
+            Every old member that reaches this node will retire, so if they are only cut off and still serve,
+            this stops them when the network heals.
+            """
+    }
+
+    func result(at address: String) -> String {
+        let done = "\nRecovered \(LogText.escaped(facts.nodeName)). \(Self.nextSteps(joining: address))"
         guard !planner.others.isEmpty else { return done }
         let machines = planner.others.map { "\($0.label) (\((try? HostPort.parse($0.address))?.host ?? ""))" }
         return """
@@ -91,6 +112,14 @@ struct RecoveryReport {
             "this store is quarantined, so it and the other copies may each have writes that the other lacks. Read its "
                 + "file wal/quarantine, and docs/machines.md. To keep only this store's data, stop the other nodes, "
                 + "and give -no-archive. Otherwise move this store aside"
+        case .historiesDiffer:
+            "this store and the archive hold different entries for the same version. All entries of an archive were "
+                + "committed, so keep the archive unless disks were rolled back; see docs/machines.md. To keep the "
+                + "archive, add \(facts.nodeName) to -lost. To keep this store, give -no-archive instead of -archive"
+        case .majorityUncertain(let names):
+            "a majority of the voters has data, but the vote of \(names.joined(separator: " or ")) may not count yet. "
+                + "Start this node as usual. If no leader is elected within a minute, stop all nodes, and run this "
+                + "command here again, with the others in -lost"
         case .majorityExists: "a majority of the voters has its data. Start this node as usual"
         case .majorityLacksArchive:
             "a majority of the voters has data, but lacks writes that the archive has, so their stores are old copies. "

@@ -75,14 +75,17 @@ struct StoreReplacement {
         return kept
     }
 
-    /// The shell command with which an operator moves the store into such a folder.
+    /// The shell command with which an operator moves the store into such a folder. It moves only files, because a
+    /// directory may be a mount point, or hold the other.
     func command(movingInto folder: String) -> String {
-        let groups = Dictionary(grouping: directories) { Self.parent(of: $0) + "/" + folder }
-        let commands = groups.map { target, sources in
-            "mkdir -p \(target.shellQuoted) && mv " + (sources + [target]).map(\.shellQuoted).joined(separator: " ")
+        let commands = directories.map { directory in
+            let outer = directories.first { directory.hasPrefix($0 + "/") } ?? directory
+            let target = (Self.path(of: outer, in: folder) + directory.dropFirst(outer.count)).shellQuoted
+            return
+                "mkdir -p -m 700 \(target) && find \(directory.shellQuoted) -maxdepth 1 -type f -exec mv -t \(target) {} +"
         }
         // One command, so that a sudo before it covers all of it.
-        return "sh -c " + commands.sorted().joined(separator: " && ").shellQuoted
+        return "sh -c " + commands.joined(separator: " && ").shellQuoted
     }
 
     /// One level deeper, where `vikdb check` does not take it for a part of the current store.

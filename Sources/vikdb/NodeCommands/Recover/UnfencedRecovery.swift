@@ -42,7 +42,8 @@ enum UnfencedRecovery {
             let index = try best.forceNewCluster(at: WallClock.now, above: floor, using: &system)
             print(
                 "\(best.member.label) is the only member of a new cluster, which continues after index "
-                    + "\(index). Start it with its previous flags.")
+                    + "\(index). Start it with its previous flags. Start the others empty, with -join instead of -cluster."
+            )
         } catch {
             throw CommandFailure("\(error)")
         }
@@ -53,8 +54,10 @@ enum UnfencedRecovery {
     private static func isMajority(_ survivors: [StoreRecovery]) -> Bool {
         guard let newest = survivors.max(by: { $0.last < $1.last }) else { return false }
         let voters = newest.configuration.voters
-        return voters.count { voter in survivors.contains { $0.member.id == voter.id && !$0.isInterrupted } } > voters
-            .count / 2
+        let present = voters.count { voter in
+            survivors.contains { $0.member.id == voter.id && $0.member.store == voter.store && !$0.isInterrupted }
+        }
+        return 2 * present > voters.count
     }
 
     private static func open(_ store: StoreDirectories) throws(CommandFailure) -> StoreRecovery {

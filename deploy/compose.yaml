@@ -14,12 +14,13 @@ x-node: &node
   restart: unless-stopped
   stop_grace_period: 20s
 
-x-settings: &settings
-  VIKDB_FLAG_CLUSTER: node1:8081,node2:8081,node3:8081
-  VIKDB_FLAG_CLUSTER_SECRET_FILE: /etc/vikdb/cluster.secret
-  VIKDB_FLAG_ROOT_TOKEN_FILE: /etc/vikdb/root.token
+x-settings:
+  # With VIKDB_START=JOIN, empty nodes never found a cluster. Set that for a recovery: see docs/machines.md.
+  - &members VIKDB_FLAG_${VIKDB_START:-CLUSTER}=node1:8081,node2:8081,node3:8081
+  - &secret VIKDB_FLAG_CLUSTER_SECRET_FILE=/etc/vikdb/cluster.secret
+  - &root-token VIKDB_FLAG_ROOT_TOKEN_FILE=/etc/vikdb/root.token
   # External clients cannot resolve the nodes' names, so they cannot be redirected.
-  VIKDB_FLAG_FORWARD_WRITES: "true"
+  - &forwarding VIKDB_FLAG_FORWARD_WRITES=true
 
 services:
   # Generates the cluster secret and the root token on the first run.
@@ -43,27 +44,36 @@ services:
   node1:
     <<: *node
     environment:
-      <<: *settings
-      VIKDB_FLAG_NODE_ID: node1
-      VIKDB_FLAG_ADVERTISE_REPLICATION: node1:8081
+      - *members
+      - *secret
+      - *root-token
+      - *forwarding
+      - VIKDB_FLAG_NODE_ID=node1
+      - VIKDB_FLAG_ADVERTISE_REPLICATION=node1:8081
     ports: ["127.0.0.1:8080:8080"]
     volumes: [data1:/var/lib/vikdb, secret:/etc/vikdb:ro]
 
   node2:
     <<: *node
     environment:
-      <<: *settings
-      VIKDB_FLAG_NODE_ID: node2
-      VIKDB_FLAG_ADVERTISE_REPLICATION: node2:8081
+      - *members
+      - *secret
+      - *root-token
+      - *forwarding
+      - VIKDB_FLAG_NODE_ID=node2
+      - VIKDB_FLAG_ADVERTISE_REPLICATION=node2:8081
     ports: ["127.0.0.1:8082:8080"]
     volumes: [data2:/var/lib/vikdb, secret:/etc/vikdb:ro]
 
   node3:
     <<: *node
     environment:
-      <<: *settings
-      VIKDB_FLAG_NODE_ID: node3
-      VIKDB_FLAG_ADVERTISE_REPLICATION: node3:8081
+      - *members
+      - *secret
+      - *root-token
+      - *forwarding
+      - VIKDB_FLAG_NODE_ID=node3
+      - VIKDB_FLAG_ADVERTISE_REPLICATION=node3:8081
     ports: ["127.0.0.1:8084:8080"]
     volumes: [data3:/var/lib/vikdb, secret:/etc/vikdb:ro]
 

@@ -2,7 +2,7 @@
 # Builds the image on base images made here, and follows docs/install.md with it. Needs root, but no container runtime.
 #
 #     scripts/container-check.sh                     everything
-#     scripts/container-check.sh image compose       some of the parts: image, compose, kubernetes
+#     scripts/container-check.sh image compose       some of the parts: image, compose, kubernetes, recovery
 #     VIKDB_BINARIES=.build/release scripts/…        packs these programs instead of compiling in the image
 #     BUILD_FLAGS='-v /mirror:/mirror' DEBIAN_MIRROR=http://… scripts/…       for buildah and debootstrap
 set -euo pipefail
@@ -78,7 +78,7 @@ build --build-arg PACKAGES="$packages" --tag vikdb "$dist"
 ln -s "$(builder mount "$(builder from --pull-never vikdb)")" "$work/root"
 builder inspect --type image vikdb >"$work/image.json"
 
-[ $# -gt 0 ] || set -- image compose kubernetes
+[ $# -gt 0 ] || set -- image compose kubernetes recovery
 for part in "$@"; do
     # These namespaces have no route out, and take all their processes with them.
     unshare --net --mount --pid --fork --kill-child --mount-proc python3 Tests/Containers/check.py "$work" "$part"

@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import signal
 import subprocess
 import sys
@@ -11,6 +12,7 @@ import traceback
 from pathlib import Path
 
 import kubernetes_steps
+import recovery_steps
 from name_server import NameServer
 from runtime import Container, Image, create_network, sh, wait_for
 
@@ -43,21 +45,27 @@ def health_check_follows_the_nodes_settings():
     assert not node.is_healthy()
 
 
-def compose_starts_a_cluster():
+def compose_services(**variables):
+    command = ["docker-compose", "config", "--format", "json"]
+    config = subprocess.check_output(command, cwd=kubernetes_steps.CHECKOUT, env=os.environ | variables)
+    return json.loads(config)["services"]
+
+
+def compose_starts_and_recovers_a_cluster():
     checkout = kubernetes_steps.CHECKOUT
-    config = subprocess.check_output(["docker-compose", "config", "--format", "json"], cwd=checkout)
-    services = json.loads(config)["services"]
+    services = compose_services()
     build = {"context": str(checkout), "dockerfile": "deploy/Containerfile", "target": "compiled"}
     assert services["secret"]["build"] == build
     image = Image()
     names = NameServer(cache_seconds=0)
 
-    def start(name):
+    def start(name, *arguments):
         service = services[name]
         mounts = {each["target"]: image.create_volume(each["source"], each["target"]) for each in service["volumes"]}
         command = [word.replace("$$", "$") for word in service.get("entrypoint") or image.entrypoint]
         environment = service.get("environment", {})
-        container = Container(name, command, environment, mounts, directory=service.get("working_dir", "/"))
+        directory = service.get("working_dir", "/")
+        container = Container(name, [*command, *arguments], environment, mounts, directory=directory)
         names.addresses[name] = container.address
         return container
 
@@ -65,6 +73,20 @@ def compose_starts_a_cluster():
     nodes = [start(name) for name in services if name != "secret"]
     wait_for("healthy nodes", lambda: all(node.is_healthy() for node in nodes))
     nodes[0].run("vikdb", "put", "greeting", "hello").check_returncode()
+    assert nodes[2].run("vikdb", "get", "greeting").stdout.strip() == "hello"
+
+    for node in nodes:
+        node.stop()
+    names.addresses.clear()
+    sh("rm -r data2 data3")
+    services = compose_services(VIKDB_START="JOIN")
+    commands = "".join(recovery_steps.documented_commands("Under Compose"))
+    recovery = re.search(r"docker compose run .*?(node1 .*)", commands)[1].split()
+    assert start(*recovery, "-yes-i-lose-what-others-have").process.wait() == 0
+    nodes = [start(name) for name in services if name != "secret"]
+    for command in re.findall(r"docker compose exec node1 (.*)", commands):
+        nodes[0].run(*command.split()).check_returncode()
+    wait_for("recovered nodes", lambda: all(node.is_healthy() for node in nodes))
     assert nodes[2].run("vikdb", "get", "greeting").stdout.strip() == "hello"
 
 
@@ -77,8 +99,9 @@ def fail(error):
 
 PARTS = {
     "image": health_check_follows_the_nodes_settings,
-    "compose": compose_starts_a_cluster,
+    "compose": compose_starts_and_recovers_a_cluster,
     "kubernetes": kubernetes_steps.check,
+    "recovery": recovery_steps.check,
 }
 
 if __name__ == "__main__":

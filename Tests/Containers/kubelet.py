@@ -3,6 +3,7 @@
 import base64
 import json
 import os
+import signal
 import threading
 import time
 from pathlib import Path
@@ -33,6 +34,7 @@ class Pod:
         self.machine = resource["spec"]["nodeName"]
         self.is_deleted = threading.Event()
         self.is_ready = False
+        self.grace_seconds = None
         self._uid = resource["metadata"]["uid"]
         self._spec = resource["spec"]
         (self._settings,) = self._spec["containers"]
@@ -47,7 +49,7 @@ class Pod:
         environment = {}
         for source in self._settings.get("envFrom", []):
             environment |= read_secret(source["secretRef"]["name"])
-        return environment | {variable["name"]: variable["value"] for variable in self._settings["env"]}
+        return environment | {variable["name"]: variable.get("value", "") for variable in self._settings["env"]}
 
     def _prepare(self, volume):
         folder = Path("volumes", f"{self._uid}-{volume['name']}")
@@ -78,9 +80,12 @@ class Pod:
         api("PATCH", f"{NAMESPACE}/pods/{self.name}/status", {"status": status})
         self.is_ready = is_ready
 
+    def _has_started_or_is_deleted(self):
+        return self.is_deleted.is_set() or (self._passes("startupProbe") and self._passes("livenessProbe"))
+
     def _supervise(self):
         self._report(False)
-        wait_for(f"the start of {self.name}", lambda: self._passes("startupProbe") and self._passes("livenessProbe"))
+        wait_for(f"the start of {self.name}", self._has_started_or_is_deleted, seconds=600)
         probe = self._settings.get("readinessProbe", {"periodSeconds": 1, "failureThreshold": 1})
         results = []
         while not self.is_deleted.wait(probe["periodSeconds"]):
@@ -92,11 +97,13 @@ class Pod:
         self._stop()
 
     def _stop(self):
-        grace = self._spec["terminationGracePeriodSeconds"]
-        deadline = time.monotonic() + grace
-        if hooks := self._settings.get("lifecycle"):
-            self.container.run(*hooks["preStop"]["exec"]["command"], timeout=grace)
-        self.container.stop(deadline - time.monotonic())
+        deadline = time.monotonic() + self.grace_seconds
+        if self.grace_seconds <= 1:
+            self.container.stop(signal_number=signal.SIGKILL)
+        else:
+            if hooks := self._settings.get("lifecycle"):
+                self.container.run(*hooks["preStop"]["exec"]["command"], timeout=self.grace_seconds)
+            self.container.stop(deadline - time.monotonic())
         api("DELETE", f"{NAMESPACE}/pods/{self.name}?gracePeriodSeconds=0")
 
 
@@ -123,7 +130,9 @@ class Kubelet:
                 if self._is_new(pod):
                     self.pods[pod["metadata"]["name"]] = Pod(pod, self.names)
                 if "deletionTimestamp" in pod["metadata"]:
-                    self.pods[pod["metadata"]["name"]].is_deleted.set()
+                    deleted = self.pods[pod["metadata"]["name"]]
+                    deleted.grace_seconds = pod["metadata"]["deletionGracePeriodSeconds"]
+                    deleted.is_deleted.set()
             self.names.addresses = {f"{each['hostname']}.{DOMAIN}": each["ip"] for each in endpoints("vikdb-nodes")}
             routes = [each["ip"] for each in endpoints("vikdb")]
             threading.Timer(ROUTING_DELAY, setattr, [self, "routes", routes]).start()

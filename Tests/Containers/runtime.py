@@ -116,8 +116,8 @@ class Container:
     def is_healthy(self):
         return self.run(*self.image.health_check).returncode == 0
 
-    def stop(self, seconds=20):
+    def stop(self, seconds=20, signal_number=signal.SIGTERM):
         if self.is_running:
-            os.kill(int(self._first), signal.SIGTERM)
+            os.kill(int(self._first), signal_number)
         self.process.wait(seconds)
         sh(f"ip link delete {self.network}; ip netns delete {self.network}")

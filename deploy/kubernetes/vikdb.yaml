@@ -97,17 +97,30 @@ spec:
             - -c
             - |
               name=$(hostname) domain=$(hostname --domain)
+              members=vikdb-0.$domain:8081,vikdb-1.$domain:8081,vikdb-2.$domain:8081
               case $name in
                   vikdb-[012]) start=-cluster ;;
                   *) start=-join ;;
               esac
+              if [ -n "$JOIN_POD" ]; then start=-join members=$JOIN_POD.$domain:8081,$members; fi
+              if [ "$name" = "$STOPPED_POD" ]; then
+                  printf '%s = %s\n' node-id "$name" join "$members" advertise-replication "$name.$domain:8081" \
+                      >/dev/shm/vikdb.conf
+                  echo "This node is stopped, because STOPPED_POD names it."
+                  trap exit TERM
+                  sleep infinity &
+                  wait
+              fi
               case $VIKDB_ENDPOINTS in
                   https:*) set -- -tls-cert-file /etc/vikdb/tls.crt -tls-key-file /etc/vikdb/tls.key ;;
               esac
-              exec vikdb -node-id "$name" "$@" \
-                  "$start" "vikdb-0.$domain:8081,vikdb-1.$domain:8081,vikdb-2.$domain:8081" \
+              exec vikdb -node-id "$name" "$@" "$start" "$members" \
                   -advertise-replication "$name.$domain:8081" -advertise-addr "$name.$domain:8080"
           env:
+            # For a recovery: see docs/machines.md. With JOIN_POD, empty pods never found a cluster, and also ask that
+            # pod to join. The STOPPED_POD runs no node.
+            - {name: JOIN_POD, value: ""}
+            - {name: STOPPED_POD, value: ""}
             # For commands in the pod. The node serves the same scheme, and the probes below must use it too.
             - name: VIKDB_ENDPOINTS
               value: http://localhost:8080

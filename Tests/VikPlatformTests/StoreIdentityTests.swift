@@ -1,3 +1,4 @@
+import Foundation
 import Glibc
 import NIOCore
 import Testing
@@ -37,6 +38,18 @@ import VikWire
         #expect(error?.description.hasSuffix(": first") == true)
         try quarantine.lift()
         #expect(try open(fileSystem).id == id)
+    }
+
+    @Test func releasedQuarantineFileKeepsTheStoreClosed() throws {
+        let fileSystem = MemoryFileSystem()
+        _ = try open(fileSystem)
+        let folder = Fixtures.folder("quarantine-1")
+        for name in Fixtures.contents(of: folder) {
+            let bytes = try Data(contentsOf: folder.appending(path: name))
+            try fileSystem.open("/data/wal/" + name, .create).write(ByteBuffer(bytes: bytes), at: 0)
+        }
+        let error = #expect(throws: StorageError.self) { _ = try open(fileSystem) }
+        #expect(error?.description.contains("which found: this node acknowledged entries up to") == true)
     }
 
     @Test func emptyQuarantineFileKeepsTheStoreClosed() throws {

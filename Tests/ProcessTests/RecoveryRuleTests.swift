@@ -154,9 +154,7 @@ extension ProcessTests {
         @Test func clientsAreToldWhichFounderIsMissing() throws {
             let nodes = try [start(0), start(1)]
             defer { extendLifetime(nodes) }
-            for request in ["", "-X PUT -d value"] {
-                try wait(for: "waiting for \(peers[2])", from: "curl -s \(request) \(apis[0])/raw/key")
-            }
+            try wait(for: "waiting for \(peers[2])", from: "curl -s -X PUT -d value \(apis[0])/raw/key")
         }
     }
 }

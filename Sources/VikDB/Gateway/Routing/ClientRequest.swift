@@ -246,7 +246,6 @@ final class ClientRequest {
     func failure(ofRead rejection: Rejection) -> HTTPFailure {
         if case .reading(isStale: true, then: _) = state, rejection == .noQuorum { return .timeNotReached }
         return .read(rejected: rejection, mayBeStale: endpoint.traits.contains(.takesConsistency))
-            .explained(by: context.host.service)
     }
 
     // MARK: Writes that are sent more than once

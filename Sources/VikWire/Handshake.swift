@@ -107,6 +107,8 @@ package struct LocalHello: Equatable, Sendable {
     package var highestLevel: Level
     /// Whether the log records any store for the peer. It is never sent.
     package var hasPeerStoreOnRecord: Bool = false
+    /// Where the peer last replied or, if it has not, where it was recorded when this node started. It is never sent.
+    package var lastPeerAddress: String?
 
     package init(
         clusterID: ClusterID, presumedClusterID: ClusterID = .zero, state: StoreState,

@@ -56,7 +56,9 @@ extension ProcessTests {
             return nodes
         }
 
-        @Test func addingTheMachineOfADrillRetiresNobody() throws {
+        /// The machine gets a new member, or one whose own machine is lost.
+        @Test(arguments: ["node3 -learner", "node2"])
+        func addingTheMachineOfADrillRetiresNobody(member: String) throws {
             var nodes = try startCluster()
             try ask(0, "backup backup.vik")
             for node in nodes { node.kill() }
@@ -64,8 +66,9 @@ extension ProcessTests {
                 "vikdb recover -config 3.conf -archive backup.vik -lost node0,node1,node2" + Self.yes)
             #expect(plan.contains("may not retire"), "\(plan)")
             nodes = try startCluster() + [start(3)]
-            try ask(0, "add node3 \(peers[3]) -learner")
-            for node in 0..<3 { try wait(for: "may be a drill", from: "cat node\(node).err") }
+            nodes.remove(at: 2).kill()
+            try ask(0, "add \(member) \(peers[3])")
+            for node in 0..<2 { try wait(for: "may be a drill", from: "cat node\(node).err") }
             try wait(for: "may be a drill", from: "vikdb status -endpoints \(apis[0])")
             try ask(1, "put key second")
             #expect(nodes.allSatisfy { $0.ended == nil })

@@ -130,7 +130,7 @@ final class SimulatedProcess {
     let inbox = SimulatedInbox()
     private let sender = SimulatedSender()
     /// From its stored configuration, from `-cluster`, or from the response to its join request.
-    private let firstPeers: [MemberID: String]
+    let firstPeers: [MemberID: String]
     let shell: NodeShell
     let board: StatusBoard
     /// Nil unless the run's clients speak HTTP.

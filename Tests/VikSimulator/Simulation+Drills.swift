@@ -63,6 +63,6 @@ extension Simulation {
             target.shell.core.clusterID != .zero,
             let known = process.shell.core.committedConfiguration?.configuration.member(member)
         else { return false }
-        return known.store != .zero && known.address == target.address
+        return known.store != .zero && known.address == target.address && process.firstPeers[member] == known.address
     }
 }

@@ -259,6 +259,7 @@ extension NodeShell {
             recordedStore: core.bootstrapStore(of: member), logEnd: core.logEnd, level: level,
             highestLevel: highestLevel)
         local.hasPeerStoreOnRecord = core.hasStoreOnRecord(member)
+        local.lastPeerAddress = members[member]?.address ?? successorCheck.addressesAtStart[member]
         return local
     }
 

@@ -116,7 +116,8 @@ package final class NodeShell {
             seed: random.next())
         bootstrap = BootstrapAttempt(
             identity, isNew: core.storeState != .entries, clusterID: ClusterID(using: &random))
-        successorCheck = SuccessorCheck(of: core.peers.map(\.id))
+        successorCheck = SuccessorCheck(
+            of: identity.addressChanges.applied(to: core.peers, besides: identity.member.address))
         core.abstains = !successorCheck.isComplete(at: .start)
         let firstReadContext = random.next()
         forwarded = ForwardedWrites(firstID: random.next())

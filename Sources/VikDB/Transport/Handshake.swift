@@ -121,7 +121,9 @@ package struct Handshake {
             CloseReason(cause: "\(sender) belongs to a recovered cluster that \(relation)", fault: .otherCluster)
         }
         guard local.state == .entries else { return .unknownToPeer(reason("this node has not joined")) }
-        guard hello.member == member, local.hasPeerStoreOnRecord, HostPort.areSame(hello.address, address) else {
+        // A member that was given a new address has no place there until it has arrived.
+        let isMembersPlace = local.hasPeerStoreOnRecord && HostPort.areSame(local.lastPeerAddress ?? address, address)
+        guard hello.member == member, isMembersPlace, HostPort.areSame(hello.address, address) else {
             return .close(reason("has taken no member's place, and may be a drill"))
         }
         return .retire(reason("has replaced this one"))

@@ -8,9 +8,11 @@ struct SuccessorCheck {
     private static let maxWait: NodeDuration = .seconds(1)
 
     private var untried: Set<MemberID>
+    let addressesAtStart: [MemberID: String]
 
-    init(of peers: [MemberID]) {
-        untried = Set(peers)
+    init(of peers: [Member]) {
+        untried = Set(peers.map(\.id))
+        addressesAtStart = Dictionary(peers.map { ($0.id, $0.address) }, uniquingKeysWith: { $1 })
     }
 
     /// The member has answered this node's dial, or that has failed.

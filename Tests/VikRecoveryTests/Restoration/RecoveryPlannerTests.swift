@@ -253,6 +253,12 @@ import VikWire
         #expect(person.runCommand() == .useArchive(0))
     }
 
+    @Test func storeThatIsGivenUpHidesNoSurvivorThatIsAheadOfTheArchive() {
+        let person = Operator(
+            nodes: [.current, .diverged, .down], archive: LogPlace(term: 1, index: 15), lost: ["0", "2"])
+        #expect(person.runCommand() == .reject(.runElsewhere("1")))
+    }
+
     @Test func laterGenerationInAnArchiveWinsOnlyIfItIsChosen() {
         let archives = [Self.original, Self.successor].map {
             RecoveryFacts.Archive(cluster: $0, last: Node.current.last)

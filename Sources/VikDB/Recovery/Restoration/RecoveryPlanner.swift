@@ -182,12 +182,12 @@ package struct RecoveryPlanner {
     }
 
     /// The operator chooses the archive by giving up this node's data.
-    private var objectionFromHistory: Rejection? {
-        hasConflict && !lost.contains(facts.nodeName) ? .historiesDiffer : nil
-    }
+    package var isStoreGivenUp: Bool { hasConflict && lost.contains(facts.nodeName) }
+
+    private var objectionFromHistory: Rejection? { hasConflict && !isStoreGivenUp ? .historiesDiffer : nil }
 
     /// Whether this node's data takes no part, because there is none or the operator has given it up.
-    private var isOwnDataLost: Bool { store == nil || hasConflict }
+    private var isOwnDataLost: Bool { store == nil || isStoreGivenUp }
 
     private var objectionFromMajority: Rejection? {
         let voters = members.filter { $0.role == .voter }.map(\.id)
@@ -228,7 +228,7 @@ package struct RecoveryPlanner {
     private var betterSurvivor: Member? {
         let better = survivors.filter { survivor in
             let last = survivor.last
-            if let store, last <= store.last { return false }
+            if let store, !isStoreGivenUp, last <= store.last { return false }
             guard let newerArchive else { return true }
             let archived = facts.archives[newerArchive].last
             return last.index >= archived.index && last.term >= archived.term

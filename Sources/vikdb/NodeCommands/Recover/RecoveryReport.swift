@@ -127,11 +127,15 @@ struct RecoveryReport {
         case .notAMember(let name):
             "-lost names \(name), which this copy does not know. If members were added since, start those that survive, "
                 + "and name only lost members of the table"
+        case .notLost(facts.nodeName):
+            "-lost names \(facts.nodeName), which has data. To give that up for an archive, first move its directories aside"
         case .notLost(let name): "-lost names \(name), which has data"
         case .lossNotConfirmed(let names):
             "members that are silent or empty may have newer writes on their disks, so start them if you can. If those "
                 + "are gone for good, give -lost \(names.joined(separator: ",").shellQuoted)"
         case .archiveNotNamed: "an archive may be newer. Name it with -archive, or give -no-archive"
+        case .runElsewhere(let name) where planner.isStoreGivenUp:
+            "\(name) may have more than the archive. Leave this node stopped, stop \(name), and run this command there"
         case .runElsewhere(let name):
             "\(name) is further ahead. Start this node again, with sudo systemctl start --no-block vikdb. "
                 + "If the cluster still has no leader, stop \(name), and run this command there"

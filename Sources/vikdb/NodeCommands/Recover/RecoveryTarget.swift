@@ -144,7 +144,7 @@ struct RecoveryTarget {
         return options
     }
 
-    func currentAddress(of member: Member) -> HostPort? {
+    private func currentAddress(of member: Member) -> HostPort? {
         let moved = flags?.replication.newAddresses?.applied(to: [member]).first ?? member
         return try? HostPort.parse(moved.address)
     }

@@ -103,10 +103,10 @@ spec:
                   *) start=-join ;;
               esac
               if [ -n "$JOIN_POD" ]; then start=-join members=$JOIN_POD.$domain:8081,$members; fi
-              if [ "$name" = "$STOPPED_POD" ]; then
+              if echo "$STOPPED_PODS" | grep -qw "$name"; then
                   printf '%s = %s\n' node-id "$name" join "$members" advertise-replication "$name.$domain:8081" \
                       >/dev/shm/vikdb.conf
-                  echo "This node is stopped, because STOPPED_POD names it."
+                  echo "This node is stopped, because STOPPED_PODS names it."
                   trap exit TERM
                   sleep infinity &
                   wait
@@ -118,9 +118,9 @@ spec:
                   -advertise-replication "$name.$domain:8081" -advertise-addr "$name.$domain:8080"
           env:
             # For a recovery: see docs/machines.md. With JOIN_POD, empty pods never found a cluster, and also ask that
-            # pod to join. The STOPPED_POD runs no node.
+            # pod to join. The STOPPED_PODS, separated by commas, run no node.
             - {name: JOIN_POD, value: ""}
-            - {name: STOPPED_POD, value: ""}
+            - {name: STOPPED_PODS, value: ""}
             # For commands in the pod. The node serves the same scheme, and the probes below must use it too.
             - name: VIKDB_ENDPOINTS
               value: http://localhost:8080

@@ -117,7 +117,8 @@ extension ProcessTests {
         func idleClientsCannotExhaustFileDescriptors(limit: Int, room: Int, hasAdmin: Bool) throws {
             let adminPort = Ports.take()
             let node = try SingleNode(
-                flags: ["-memtable-max-size", "65536"] + (hasAdmin ? ["-admin-addr", "127.0.0.1:\(adminPort)"] : []),
+                flags: ["-memtable-max-size", "65536", "-http-threads", "1"]
+                    + (hasAdmin ? ["-admin-addr", "127.0.0.1:\(adminPort)"] : []),
                 after: "ulimit -n \(limit)")
             defer { extendLifetime(node) }
             // A separate thread writes the log, and a busy disk causes warnings of its own.

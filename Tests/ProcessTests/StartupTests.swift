@@ -226,7 +226,8 @@ extension ProcessTests {
             let run = try Finished(
                 "/bin/sh",
                 [
-                    "-c", "ulimit -n 575 && exec \"$@\"", "sh", Program.vikdb, "-addr", "127.0.0.1:\(Ports.take())",
+                    "-c", "ulimit -n 575 && exec \"$@\"", "sh", Program.vikdb, "-http-threads", "1", "-addr",
+                    "127.0.0.1:\(Ports.take())",
                     "-wal-path", directory.path + "/wal", "-sstable-dir", directory.path + "/tables",
                 ])
             expectRejected(run, with: 1, naming: "575 file descriptors")

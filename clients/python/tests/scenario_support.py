@@ -27,6 +27,8 @@ class ClientProcess:
     def __init__(self, command, endpoints, timeout=PATIENCE, descriptors=1024, **settings):
         settings["endpoints"] = ",".join(endpoints)
         environment = os.environ | {f"VIKDB_{name.upper()}": str(value) for name, value in settings.items()}
+        # Otherwise the Swift client opens descriptors for each core.
+        environment["NIO_SINGLETON_GROUP_LOOP_COUNT"] = "2"
         self._log = tempfile.NamedTemporaryFile()
         self.process = subprocess.Popen(
             ["prlimit", f"--nofile={descriptors}", *command, str(timeout)],

@@ -34,6 +34,10 @@ source scripts/steps.sh
 PATH=$PATH:/usr/sbin
 
 create_system() {
+    if [ -n "$(ls -A "$root" 2>/dev/null)" ]; then
+        echo "$root is neither empty nor a system of this script: choose another directory." >&2
+        exit 1
+    fi
     local for_swift=binutils,ca-certificates,gcc,libc6-dev,libcurl4t64,libedit2,libncurses6,libsqlite3-0
     for_swift+=,libstdc++-14-dev,libxml2,tzdata
     local for_vikdb=make,git,curl,python3,zlib1g-dev,libdeflate-dev,libssl-dev file
@@ -88,7 +92,7 @@ make_run() {
 make_test() { as_user make test; }
 
 test_with_all_programs() {
-    run_as root /root scripts/prerequisites.sh test >/dev/null && as_user scripts/test.sh --no-build
+    run_as root /root CI=true scripts/prerequisites.sh test >/dev/null && as_user scripts/test.sh --no-build
 }
 
 test_as_container_root() {
@@ -112,5 +116,10 @@ if [ $# = 0 ]; then
     set -- unpack make_run make_test test_with_all_programs test_as_container_root swift_test check_cluster_is_unchanged
 fi
 status=0
-for name in "$@"; do step "$name" || status=1; done
+for name in "$@"; do
+    if step "$name"; then continue; fi
+    # The other steps need these two.
+    [[ $name != unpack && $name != make_run ]] || exit 1
+    status=1
+done
 exit "$status"

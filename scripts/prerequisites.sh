@@ -49,15 +49,17 @@ recommend_programs() {
     done
 }
 
+# Arguments: what they are for, and the packages.
 install_packages() {
-    local as_root=()
+    local purpose=$1 as_root=()
+    shift
     command -v apt-get >/dev/null || return
     if [ "$(id -u)" != 0 ]; then
         command -v sudo >/dev/null || return
         [ -t 0 ] || sudo -n true 2>/dev/null || return
         as_root=(sudo)
     fi
-    echo "Installing $*"
+    echo "Installing $purpose: $*"
     "${as_root[@]}" "$(dirname "$0")/install-packages.sh" "$@"
 }
 
@@ -129,10 +131,12 @@ case $task in
     monitoring-check) command -v promtool >/dev/null || packages+=(prometheus) ;;
 esac
 
-if [ ${#packages[@]} -gt 0 ] && ! install_packages "${packages[@]}"; then
+if [ ${#packages[@]} -gt 0 ] && ! install_packages "required packages" "${packages[@]}"; then
     echo "Please install the missing packages, then try again. On Debian: apt-get install ${packages[*]}" >&2
     exit 1
 fi
-if [ ${#optional_packages[@]} -gt 0 ] && ! install_packages "${optional_packages[@]}"; then
+[ ${#optional_packages[@]} -gt 0 ] || exit 0
+if ! install_packages "optional packages (Ctrl-D at a password prompt skips them)" "${optional_packages[@]}"; then
     echo "Some tests will be skipped. They need what Debian calls ${optional_packages[*]}." >&2
+    [ "${CI:-}" != true ] || exit 1
 fi

@@ -54,8 +54,15 @@ source scripts/test-environment.sh
 
 # Swift Testing's exit status if its filter leaves no test.
 readonly no_tests=69
+output=$(mktemp)
+trap 'rm "$output"' EXIT
 status=0
-VIK_SUITE=1 .build/debug/VikDBPackageTests.xctest --testing-library swift-testing --no-parallel --filter "$filter" ||
-    status=$?
+VIK_SUITE=1 .build/debug/VikDBPackageTests.xctest --testing-library swift-testing --no-parallel --filter "$filter" \
+    2>&1 | tee "$output" || status=$?
 [ "$status" != "$no_tests" ] || no_match
+# Swift Testing counts those as passed.
+if skipped=$(grep -cE '^.{0,4}Test .* skipped[:.]' "$output"); then
+    echo "Of those tests, $skipped did not run: see \"Skipped tests\" in docs/testing.md."
+    [ "${CI:-}" != true ] || status=1
+fi
 exit "$status"

@@ -25,7 +25,7 @@ if [ "${1:-}" = --in-process ]; then
     selection=(--skip ProcessTests --verbose)
     shift 2
 elif [ "${1:-}" = --only ]; then
-    selection+=(--only "$2")
+    selection+=(--only "${2:?--only needs a regular expression}")
     [[ $2 == *test_* ]] || runs_python=false
     shift 2
 fi
@@ -44,9 +44,15 @@ elif [ $# != 0 ] || [ ! -x "$program" ]; then
     exit 2
 fi
 
-if "$runs_python"; then
+prepare_pytest() {
+    # Under sudo, an installation would leave a folder that the checkout's owner cannot change.
+    "$builds" || [ -O . ] || [ -e .build-python-client/packages ] || return
     # Its first call installs pytest.
-    if env -u VIKDB_BINARIES scripts/python-client-test.sh --version >/dev/null; then
+    env -u VIKDB_BINARIES scripts/python-client-test.sh --version >/dev/null
+}
+
+if "$runs_python"; then
+    if prepare_pytest; then
         selection+=(--pytest scripts/python-client-test.sh)
     else
         selection+=(--skip-python "needs Python 3.10 or later with venv, and access to PyPI")

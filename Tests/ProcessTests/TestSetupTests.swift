@@ -15,7 +15,7 @@ extension ProcessTests {
                 printf '#!/bin/sh\\nexit 1\\n' >python3
                 for program in \(programs); do echo '#!/bin/sh' >$program; done
                 chmod +x *
-                SWIFT=swift PATH=$PWD /bin/bash \(scripts)/prerequisites.sh test
+                CI= SWIFT=swift PATH=$PWD /bin/bash \(scripts)/prerequisites.sh test
                 """)
         }
 

@@ -166,7 +166,7 @@ docs:
 	@scripts/docs.sh
 
 format:
-	$(SWIFT) format --in-place --recursive --parallel Package.swift Sources Tests clients/swift-example
+	scripts/swift-format.sh --in-place
 
 # Keeps the data of `make run`; remove ./data by hand.
 clean:

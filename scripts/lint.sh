@@ -4,10 +4,8 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-swift=${SWIFT:-swift}
 status=0
-"$swift" format lint --strict --recursive --parallel Package.swift Sources Tests \
-    clients/swift-example/{Package.swift,Sources,Tests} || status=1
+scripts/swift-format.sh lint --strict || status=1
 [ "${1:-}" = --no-build ] || scripts/swift-build.sh --quiet --product VikLint
 .build/release/VikLint || status=1
 scripts/lint-scripts.sh || status=1

@@ -191,7 +191,7 @@ let package = Package(
         testTarget("SimulationTests", ["VikSimulator", logging]),
         testTarget(
             "ProcessTests", ["VikClient", nioPosix],
-            exclude: ["Support/failing-calls.c", "Support/moved-clock.c", "Support/slow-disk.c"]),
+            exclude: ["failing-calls", "late-digest", "moved-clock", "slow-disk"].map { "Support/\($0).c" }),
     ]
 )
 

@@ -1,6 +1,7 @@
 import ArgumentParser
 import Glibc
 import VikCommandLine
+import VikNetwork
 
 /// `vikbench storage …` runs ``StorageCommand``, anything else ``ClusterCommand``.
 @main
@@ -12,6 +13,7 @@ enum Main {
         signal(SIGPIPE, SIG_IGN)
         fillStandardStreams()
         raiseDescriptorLimit()
+        OpenSSL.disableCleanupAtExit()
         let arguments = CommandLine.arguments.dropFirst()
         if arguments.first == "storage" {
             run(StorageCommand.self, Array(arguments.dropFirst()))

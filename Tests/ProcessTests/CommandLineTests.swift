@@ -170,6 +170,13 @@ extension ProcessTests {
             #expect(run.exit == .code(0), "\(run.errors)")
         }
 
+        @Test func cryptographyStillWorksWhileACommandExits() throws {
+            let library = try PreloadedLibrary("late-digest.c")
+            defer { extendLifetime(library) }
+            let run = try CommandShell().run("LD_PRELOAD=\(library.path) vikdb setup create prod 127.0.0.1")
+            #expect(run.exit == .code(0) && run.errors.contains("hashed during exit"), "\(run.errors)")
+        }
+
         /// Commands wait for a node that is restarting.
         @Test func commandWaitsForARestartingNode() throws {
             let single = try SingleNode()

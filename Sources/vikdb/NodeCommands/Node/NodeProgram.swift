@@ -178,8 +178,6 @@ enum NodeProgram {
     /// Ends the process with the reason as its last line.
     private static func reject(_ sentence: String, status: Int32) -> Never {
         let format = logFormat.withLock(\.self)
-        // Skips the other exit handlers: libcrypto's frees what the node's threads may still be using.
-        on_exit({ status, _ in _exit(status) }, nil)
         if format == .json { StandardError.end(format.line("critical", sentence), status: status) }
         StandardError.reject(sentence, status: status)
     }

@@ -3,6 +3,7 @@ import Glibc
 import Synchronization
 import VikClientCommands
 import VikCommandLine
+import VikNetwork
 import VikPlatform
 
 /// The `vikdb` program: runs a node, or the command named by its first argument.
@@ -10,6 +11,7 @@ package enum Program {
     package static func main() {
         fillStandardStreams()
         StandardError.answerForOutput()
+        OpenSSL.disableCleanupAtExit()
         guard !Arguments.all.isEmpty else {
             StandardError.reject(
                 "cannot read the arguments: start without LD_PRELOAD, or with /proc mounted", status: EX_USAGE)

@@ -105,9 +105,7 @@ package struct LocalHello: Equatable, Sendable {
     package var level: Level
     /// The highest level to which this node lets its cluster rise.
     package var highestLevel: Level
-    /// Whether the log records any store for the peer. It is never sent.
-    package var hasPeerStoreOnRecord: Bool = false
-    /// Where the peer last replied or, if it has not, where it was recorded when this node started. It is never sent.
+    /// The only address at which a successor can replace the peer; nil if the log records no store for it. Never sent.
     package var lastPeerAddress: String?
 
     package init(

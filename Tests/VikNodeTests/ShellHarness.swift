@@ -276,7 +276,8 @@ final class ShellHarness {
             .peerConnected(
                 hello(
                     of: number, nodeName: nodeName, state: state, clusterID: clusterID, features: features,
-                    version: version)))
+                    version: version),
+                at: Self.address(number)))
         handle(.appendsOpened(Self.member(number)))
     }
 

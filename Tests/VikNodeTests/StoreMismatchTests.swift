@@ -63,7 +63,7 @@ import VikWire
         let known = node.core.acknowledgedLog(of: ShellHarness.member(2))
         _ = node.peers.take(to: 2)
         let end = LogEnd(term: node.core.term, durableIndex: 0, durableTerm: 0, commitIndex: 0, commitTerm: 0)
-        node.handle(.peerConnected(Self.hello(2, end: end), acknowledged: known))
+        node.handle(.peerConnected(Self.hello(2, end: end), at: ShellHarness.address(2), acknowledged: known))
         node.tick(5, answeredBy: [3])
         let verdict = Message.storeVerdict(StoreVerdict(term: node.core.term, finding: .lost(last)))
         // Immediately, and instead of a heartbeat.
@@ -77,7 +77,7 @@ import VikWire
         if isRemoved { _ = node.administer(.remove(nodeName: "node2")) }
         var hello = Self.hello(3)
         hello.sender.apiAddress = ShellHarness.apiAddress(2)
-        node.handle(.peerConnected(hello, acknowledged: nil))
+        node.handle(.peerConnected(hello, at: hello.address))
         #expect(node.lines.contains { $0.contains("the same API address") } == !isRemoved)
     }
 

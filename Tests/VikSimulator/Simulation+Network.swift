@@ -172,7 +172,7 @@ extension Simulation {
         process.connected[peer.position] = target.number
         process.untriedPeers.remove(member)
         arrive(.peerAccepted(hello), at: target)
-        arrive(.peerConnected(answer, acknowledged: acknowledged), at: process)
+        arrive(.peerConnected(answer, at: target.address, acknowledged: acknowledged), at: process)
         if network.carriesAppends(from: process.node.position, to: peer.position) {
             openAppendLink(of: process, to: peer)
         }

@@ -16,7 +16,7 @@ struct HandshakeTests {
         let dialler = try identity(1, at: "db1:8081")
         let successor = try identity(2, at: announced)
         var local = LocalHello(clusterID: ClusterID(high: 1, low: 7), state: state)
-        local.hasPeerStoreOnRecord = hasStoreOnRecord
+        local.lastPeerAddress = hasStoreOnRecord ? "db2:8081" : nil
         let acceptor = Handshake(
             successor, LocalHello(clusterID: ClusterID(high: 2, low: 7), state: .entries),
             received: dialler.hello(to: successor.id, on: .control, local), isFromPeer: false, storeRejection: nil)

@@ -15,8 +15,8 @@ package enum NodeInput: Sendable {
     case abandonBackup(UInt64)
     /// A message from a member, with the store that it presented in the handshake.
     indirect case message(Message, from: MemberID, store: StoreID)
-    /// An outbound connection completed its handshake.
-    indirect case peerConnected(Hello, acknowledged: AcknowledgedLog? = nil)
+    /// An outbound connection completed its handshake. The address is the dialled one, not the announced one.
+    indirect case peerConnected(Hello, at: String, acknowledged: AcknowledgedLog? = nil)
     /// An inbound connection completed its handshake.
     indirect case peerAccepted(Hello)
     /// A connection to a member broke. Messages in flight may be lost.

@@ -178,14 +178,14 @@ extension NodeShell {
 
     // MARK: Peers
 
-    func connected(_ hello: Hello, _ acknowledged: AcknowledgedLog?) {
+    func connected(_ hello: Hello, at address: String, _ acknowledged: AcknowledgedLog?) {
         if let other = members.record(hello, in: core.configuration) { events.sharesAddress(hello, with: other) }
         core.identified(
             hello.member, store: hello.store, state: hello.state, end: hello.logEnd, acknowledged: acknowledged)
         // Acknowledgements of the member's previous process may have arrived after that connection broke.
         core.disconnected(hello.member)
         if hello.channel == .control { core.expectAppends(to: hello.member) }
-        successorCheck.noteAttempt(at: hello.member)
+        successorCheck.noteConnection(to: hello.member, at: address)
         bootstrap.record(hello)
         bootstrapIfPossible()
     }
@@ -258,8 +258,7 @@ extension NodeShell {
             clusterID: clusterID, presumedClusterID: core.presumedClusterID, state: core.storeState,
             recordedStore: core.bootstrapStore(of: member), logEnd: core.logEnd, level: level,
             highestLevel: highestLevel)
-        local.hasPeerStoreOnRecord = core.hasStoreOnRecord(member)
-        local.lastPeerAddress = members[member]?.address ?? successorCheck.addressesAtStart[member]
+        if core.hasStoreOnRecord(member) { local.lastPeerAddress = successorCheck.lastAddresses[member] }
         return local
     }
 

@@ -116,8 +116,7 @@ package final class NodeShell {
             seed: random.next())
         bootstrap = BootstrapAttempt(
             identity, isNew: core.storeState != .entries, clusterID: ClusterID(using: &random))
-        successorCheck = SuccessorCheck(
-            of: identity.addressChanges.applied(to: core.peers, besides: identity.member.address))
+        successorCheck = SuccessorCheck(of: core.peers.map(\.id))
         core.abstains = !successorCheck.isComplete(at: .start)
         let firstReadContext = random.next()
         forwarded = ForwardedWrites(firstID: random.next())
@@ -137,6 +136,7 @@ package final class NodeShell {
         backups = BackupService(options: options, lanes: lanes, events: events, seed: random.next())
         reads = ReadService(
             options: options, lanes: lanes, board: board, firstContext: firstReadContext, seed: random.next())
+        successorCheck.notePeers(knownPeers)
         limitHistory()
         bootstrapIfPossible()
         publish()
@@ -195,7 +195,7 @@ package final class NodeShell {
         case .report(let subject, let nodeName, let caller): requestReport(subject, of: nodeName, caller)
 
         case .message(let message, let member, let store): receive(message, from: member, store: store)
-        case .peerConnected(let hello, let acknowledged): connected(hello, acknowledged)
+        case .peerConnected(let hello, let address, let acknowledged): connected(hello, at: address, acknowledged)
         case .peerAccepted(let hello): accepted(hello)
         case .peerDisconnected(let member):
             members.forgetVersion(of: member)
@@ -209,7 +209,7 @@ package final class NodeShell {
             peerRequests.abandon(at: member, &replies)
             core.setAppends(to: member, areCutOff: true)
         case .linksChanged(let report):
-            for link in report where link.outgoing.fault != nil { successorCheck.noteAttempt(at: link.member) }
+            for link in report where link.outgoing.fault != nil { successorCheck.noteFailedDial(of: link.member) }
             links.update(report, at: clock())
             status.board.update { $0.peers = links.peers }
         case .snapshotConnected(let member): outgoing.connection(to: member, isOpen: true)
@@ -456,7 +456,9 @@ package final class NodeShell {
         dialList.provisional.keep { core.mayBeNew($0) }
         // The transport has known the first peers since the start.
         guard logTellsMembers || !dialList.provisional.members.isEmpty else { return }
-        if let changed = dialList.update(known: knownPeers) { peers.setPeers(changed) }
+        guard let changed = dialList.update(known: knownPeers) else { return }
+        successorCheck.notePeers(changed)
+        peers.setPeers(changed)
     }
 
     /// Logs elections, and forgets earlier rejections by peers once this node follows a new leader.

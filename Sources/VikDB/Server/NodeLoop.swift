@@ -194,10 +194,10 @@ final class NodeLoop: TransportDelegate, NIOScheduledCallbackHandler {
         schedulePump()
     }
 
-    func transportConnected(_ peer: Hello, _ channel: PeerChannel, acknowledged: AcknowledgedLog?) {
+    func transportConnected(_ peer: Hello, at address: String, _ channel: PeerChannel, acknowledged: AcknowledgedLog?) {
         handle(
             channel == .snapshot
-                ? .snapshotConnected(peer.member) : .peerConnected(peer, acknowledged: acknowledged))
+                ? .snapshotConnected(peer.member) : .peerConnected(peer, at: address, acknowledged: acknowledged))
         if channel == .bulk { handle(.appendsOpened(peer.member)) }
         schedulePump()
     }

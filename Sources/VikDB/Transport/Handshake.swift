@@ -121,8 +121,7 @@ package struct Handshake {
             CloseReason(cause: "\(sender) belongs to a recovered cluster that \(relation)", fault: .otherCluster)
         }
         guard local.state == .entries else { return .unknownToPeer(reason("this node has not joined")) }
-        // A member that was given a new address has no place there until it has arrived.
-        let isMembersPlace = local.hasPeerStoreOnRecord && HostPort.areSame(local.lastPeerAddress ?? address, address)
+        let isMembersPlace = local.lastPeerAddress.map { HostPort.areSame($0, address) } ?? false
         guard hello.member == member, isMembersPlace, HostPort.areSame(hello.address, address) else {
             return .close(reason("has taken no member's place, and may be a drill"))
         }

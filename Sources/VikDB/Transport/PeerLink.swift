@@ -248,7 +248,8 @@ final class PeerLink: PeerConnectionOwner {
         quietUntil = .distantPast
         transport.noteLinkChange()
         logger.debug("the peer has accepted the connection", metadata: ["label": "\(hello.nodeName)"])
-        transport.delegate.transportConnected(hello, channel, acknowledged: acknowledged)
+        transport.delegate.transportConnected(
+            hello, at: target.address.description, channel, acknowledged: acknowledged)
     }
 
     func connectionReadComplete(_ connection: PeerConnection) {}

@@ -93,7 +93,7 @@ package protocol TransportDelegate: AnyObject {
     /// The handshake of a connection that this node dialled is done. From now on, messages reach the peer.
     ///
     /// - Parameter acknowledged: the result of ``acknowledgedLog(of:)`` before this node sent its Hello.
-    func transportConnected(_ peer: Hello, _ channel: PeerChannel, acknowledged: AcknowledgedLog?)
+    func transportConnected(_ peer: Hello, at address: String, _ channel: PeerChannel, acknowledged: AcknowledgedLog?)
     /// A connection that this node dialled was lost, possibly along with messages in flight.
     func transportDisconnected(_ member: MemberID, _ channel: PeerChannel)
     /// The handshake of a connection that a peer dialled is done.

@@ -87,7 +87,9 @@ package final class TransportNode: Sendable {
             }
         }
 
-        func transportConnected(_ peer: Hello, _ channel: PeerChannel, acknowledged: AcknowledgedLog?) {
+        func transportConnected(
+            _ peer: Hello, at address: String, _ channel: PeerChannel, acknowledged: AcknowledgedLog?
+        ) {
             node.seen.withLock {
                 $0.acknowledged.append(acknowledged)
                 $0.connected.append(Seen.Link(member: peer.member, channel: channel))

@@ -1,22 +1,33 @@
 import VikPlatform
 import VikWire
 
-/// Keeps a starting node out of elections until it has tried each member (invariant 54). Otherwise a returning majority
-/// could elect a leader and acknowledge writes just before it learns that its cluster was replaced.
+/// What a node needs to find a recovered cluster that has replaced its own (invariant 54).
+///
+/// A starting node stays out of elections until it has tried each member. Otherwise a returning majority could elect a
+/// leader and acknowledge writes just before it learns that its cluster was replaced.
 struct SuccessorCheck {
     /// A member that drops packets must not prevent elections.
     private static let maxWait: NodeDuration = .seconds(1)
 
     private var untried: Set<MemberID>
-    let addressesAtStart: [MemberID: String]
+    /// Where each member last accepted this node's dial or, until it has, the first address that this node knew for it.
+    /// A change of address alone does not count, because anything may be running at the new one.
+    private(set) var lastAddresses: [MemberID: String] = [:]
 
-    init(of peers: [Member]) {
-        untried = Set(peers.map(\.id))
-        addressesAtStart = Dictionary(peers.map { ($0.id, $0.address) }, uniquingKeysWith: { $1 })
+    init(of peers: [MemberID]) {
+        untried = Set(peers)
     }
 
-    /// The member has answered this node's dial, or that has failed.
-    mutating func noteAttempt(at member: MemberID) { untried.remove(member) }
+    mutating func notePeers(_ peers: [Member]) {
+        for peer in peers where lastAddresses[peer.id] == nil { lastAddresses[peer.id] = peer.address }
+    }
+
+    mutating func noteConnection(to member: MemberID, at address: String) {
+        untried.remove(member)
+        lastAddresses[member] = address
+    }
+
+    mutating func noteFailedDial(of member: MemberID) { untried.remove(member) }
 
     func isComplete(at now: NodeInstant) -> Bool { untried.isEmpty || now >= .start + Self.maxWait }
 }

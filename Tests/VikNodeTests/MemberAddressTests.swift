@@ -1,0 +1,56 @@
+import Testing
+import VikNode
+import VikPlatform
+import VikWire
+
+/// The address at which a successor can replace a member (invariant 54).
+struct MemberAddressTests {
+    private enum Event {
+        case moves(to: String)
+        /// At its recorded address, while it still announces its first one.
+        case acceptsDial
+    }
+
+    private static let events: [Event] = [
+        .moves(to: ShellHarness.address(3)), .moves(to: "spare:7000"), .moves(to: "alias:7000"), .acceptsDial,
+    ]
+
+    /// The node starts empty, and has not reached member 3.
+    @Test func addressChangesOnlyWhenTheMemberAcceptsADial() throws {
+        var histories: [[Event]] = [[]]
+        for _ in 0..<4 { histories = histories.flatMap { history in Self.events.map { history + [$0] } } }
+        for history in histories {
+            let node = try ShellHarness(members: 3, meetsOthers: false)
+            node.connect(2)
+            node.step(node.firstAppend, from: 2)
+            node.run(.log, .apply)
+            var recorded = ShellHarness.address(3)
+            var expected = recorded
+            for event in history {
+                switch event {
+                case .moves(let address):
+                    recorded = address
+                    Self.record(address, in: node)
+                case .acceptsDial:
+                    expected = recorded
+                    node.handle(.peerConnected(node.hello(of: 3), at: recorded))
+                }
+                try #require(node.core.configuration?.member(ShellHarness.member(3))?.address == recorded)
+                try #require(node.localHello(to: 3).lastPeerAddress == expected, "\(history)")
+            }
+        }
+    }
+
+    private static func record(_ address: String, in node: ShellHarness) {
+        var members = node.configuration.members
+        for position in members.indices where members[position].id == ShellHarness.member(3) {
+            members[position].address = address
+        }
+        let configuration = Configuration(clusterID: node.configuration.clusterID, members: members)
+        let last = node.core.lastIndex
+        let entry = Entry(index: last + 1, term: 1, kind: .configuration, payload: configuration.encoded())
+        let request = AppendRequest(term: 1, previousIndex: last, previousTerm: 1, commit: last + 1, entries: [entry])
+        node.step(.append(request), from: 2)
+        node.run(.log, .apply)
+    }
+}

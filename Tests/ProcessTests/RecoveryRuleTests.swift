@@ -94,6 +94,22 @@ extension ProcessTests {
             }
         }
 
+        @Test func emptyFounderJoinsARecoveredNodeThatItHasNeverDialled() throws {
+            var nodes = try startCluster()
+            defer { extendLifetime(nodes) }
+            try ask(0, "backup backup.vik")
+            for node in 1...2 { nodes[node].kill() }
+            try wait(for: "\"is_leader\":false", from: "curl -s \(apis[0])/cluster/status | tr -d ' '")
+            try succeed("rm -r data1")
+            nodes[1] = try start(1)
+            try wait(for: "the cluster has data", from: "curl -s \(apis[1])/readyz")
+            nodes[0].kill()
+            try succeed("vikdb recover -config 3.conf -archive backup.vik -lost node0,node1,node2" + Self.yes)
+            nodes.append(try start(3))
+            try ask(3, "add node1 \(peers[1])")
+            try wait(for: "first", from: "curl -s \(apis[1])/raw/key")
+        }
+
         @Test(.needs(.script)) func memberThatReturnsDuringTheConfirmationPreventsTheRecovery() throws {
             for node in try startCluster() { node.kill() }
             let recovery = try shell.start(

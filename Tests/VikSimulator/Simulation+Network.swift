@@ -184,6 +184,7 @@ extension Simulation {
         let decision = handshake.decideAsAcceptor()
         switch decision {
         case .reject(.predecessor, _), .reject(.otherCluster, _): coverage[.otherClustersRejected] += 1
+        case .reject(.successor, _): arrive(.unknownToPeer(hello), at: target)
         case .reject(.otherStore, _): coverage[.storesRejected] += 1
         case .reject(let rejection, _) where rejection.mayBeMember:
             arrive(.acquainted(hello), at: target)

@@ -20,6 +20,8 @@ package struct Handshake {
         case newcomer
         /// It has a cluster, and is unknown to this node, which has none.
         case unknownCaller
+        /// Its cluster was recovered from that of this node, which has no entries and may have been added there.
+        case successor
         case invalid
 
         /// Whether the fault may be this node's own, because it lags behind or has lost its store.
@@ -69,6 +71,7 @@ package struct Handshake {
             switch mismatch {
             case .outdatedVersion: .outdatedVersion
             case .otherCluster where isForThisNode: .otherCluster
+            case .otherCluster where local.state != .entries && hello.clusterID.succeeds(local.clusterID): .successor
             case .otherStore: .otherStore
             case .unknownMember where isOfOwnCluster && isForThisNode: .notAMember
             case .unknownMember where isNewcomer, .otherReceiver where isNewcomer: .newcomer
@@ -92,7 +95,7 @@ package struct Handshake {
         case .newcomer:
             reply = own.rejection(to: hello, local)
             reply.isPeerUnknown = true
-        case .unknownCaller, .invalid: return nil
+        case .unknownCaller, .successor, .invalid: return nil
         }
         return reply
     }

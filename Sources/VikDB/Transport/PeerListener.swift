@@ -230,6 +230,7 @@ final class PeerListener: PeerConnectionOwner {
                 // It is a peer from now on, and will redial in a moment.
                 return connection.end(CloseReason(cause: "\(hello.nodeName) was previously unknown"))
             }
+            if rejection == .successor { transport.delegate.transportIsUnknown(to: hello) }
             send(reply, on: connection)
             return connection.end(CloseReason(cause: cause))
         }

@@ -104,7 +104,7 @@ package protocol TransportDelegate: AnyObject {
     /// - Returns: whether the node may be a member that was added while this one was away. It then becomes a peer.
     func transportAcquainted(_ stranger: Hello) -> Bool
     /// A peer of this cluster replied that this node is not a member. The peer may lag behind, so the transport keeps
-    /// dialling it, with the longest pause.
+    /// dialling it, with the longest pause. A node without entries is also told of a successor in this way.
     func transportIsUnknown(to peer: Hello)
     /// A peer of this cluster replied that another store is on record for this node. The transport keeps dialling it,
     /// with the longest pause.

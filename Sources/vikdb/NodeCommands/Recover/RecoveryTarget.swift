@@ -19,6 +19,8 @@ struct RecoveryTarget {
 
     /// The members of a cluster are never dialled at this id, and reply to it as to a member that they have removed.
     private static let visitor: MemberID = .founder(address: "vikdb recover")
+    /// A node updates its peers at its next tick, and sleeps through up to eight.
+    private static let redialPause: TimeAmount = .milliseconds(500)
 
     init(_ store: StoreDirectories) throws(CommandFailure) {
         guard let log = store.log, let tables = store.tables else {
@@ -157,7 +159,14 @@ struct RecoveryTarget {
             let resolver = NameResolver(eventLoop: eventLoop, lookUp: options.lookUp)
             let logger = Logger(label: "recover") { _ in SwiftLogNoOpLogHandler() }
             let peer = PeerAddress(address, resolver: resolver, eventLoop: eventLoop, options: options, logger: logger)
-            return HelloProbe.send(hello, to: peer, on: eventLoop, options: options)
+            let first = HelloProbe.send(hello, to: peer, on: eventLoop, options: options)
+            // A node whose log is behind takes an unknown dialler for a new member, and replies only to its next dial.
+            return first.assumeIsolated().flatMap { outcome in
+                guard case .rejected = outcome else { return first }
+                return eventLoop.scheduleTask(in: redialPause) {}.futureResult.assumeIsolated().flatMap {
+                    HelloProbe.send(hello, to: peer, on: eventLoop, options: options)
+                }.nonisolated()
+            }.nonisolated()
         }
     }
 }

@@ -154,6 +154,17 @@ extension ProcessTests {
             #expect(try ask(0, "get key").hasPrefix(value))
         }
 
+        @Test func recoveredNodeListensAtTheAddressThatRecoverPrints() throws {
+            for node in try startCluster() { node.kill() }
+            try succeed("sed -i 's/^advertise-replication.*/advertise-replication = \(peers[3])/' 0.conf")
+            try succeed("sed -i 's/^cluster.*/join = \(peers[1])/' 0.conf")
+            let plan = try succeed("vikdb recover -config 0.conf -no-archive -lost node1,node2" + Self.yes)
+            #expect(plan.contains("-join \(peers[0])") && !plan.contains("may not retire"), "\(plan)")
+            let node = try start(0)
+            defer { node.kill() }
+            try wait(for: peers[0], from: "curl -s \(apis[0])/cluster/members")
+        }
+
         @Test(.needs(.namespaces)) func retiredStoreCanBeMovedOffAMountPoint() throws {
             for node in try startCluster() { node.kill() }
             try succeed("mv data0/wal/store-id{,.retired}; vikdb -config 0.conf 2>&1 | grep -o 'sh -c .*' >move")

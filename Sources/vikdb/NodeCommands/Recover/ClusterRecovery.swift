@@ -62,7 +62,7 @@ struct ClusterRecovery {
             throw CommandFailure("nothing was changed: " + report.sentence(for: rejection))
         case .useStore:
             guard let store else { preconditionFailure("an empty store never wins") }
-            let address = (try? target.address(store.member))?.description ?? "ADDRESS"
+            let address = try target.addressWithOwnStore(store.member)?.description ?? "ADDRESS"
             try StandardOutput.write(line: report.announcement(using: "its own store", at: address))
             try confirmUnchanged(report, store)
             let predecessor = report.facts.latestGeneration(of: store.configuration.clusterID)

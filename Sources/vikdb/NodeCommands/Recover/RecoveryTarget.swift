@@ -55,7 +55,7 @@ struct RecoveryTarget {
             \.description)
     }
 
-    /// Where this node will listen.
+    /// Where this node will listen if it gets a new store.
     ///
     /// - Parameter recorded: what the cluster knew of it.
     func address(_ recorded: Member?) throws(CommandFailure) -> HostPort {
@@ -67,6 +67,20 @@ struct RecoveryTarget {
         throw CommandFailure(
             "the cluster did not know this node at an address of this machine: add advertise-replication = "
                 + "HOST:\(flags?.main.replicationPort ?? 8081) to its settings", status: 2)
+    }
+
+    /// Where this node will listen if it keeps its store, whose record outranks `-advertise-replication`.
+    ///
+    /// - Returns: nil for a standalone node that has no address yet.
+    func addressWithOwnStore(_ member: Member) throws(CommandFailure) -> HostPort? {
+        let advertised = flags?.replication.advertiseReplication
+        guard member.address != Member.loneAddress, let recorded = currentAddress(of: member) else { return advertised }
+        if let advertised, advertised != recorded, SystemHosts.isBindable(recorded.host) != true {
+            throw CommandFailure(
+                "nothing was changed: this store records its node at \(member.address), which is not an address of this "
+                    + "machine. Add new-addresses = \(member.address)=\(advertised) to its settings", status: 2)
+        }
+        return recorded
     }
 
     /// Asks all members at once.

@@ -6,7 +6,10 @@ set -euo pipefail
 
 readonly directory=$1
 shift
-[ "$(cat "$directory/packages" 2>/dev/null)" != "$*" ] || exit 0
+# An upgrade of Python leaves the environment without its interpreter, or without its packages.
+if [ "$(cat "$directory/packages" 2>/dev/null)" = "$*" ] && "$directory/bin/python" -c 'import pip' 2>/dev/null; then
+    exit 0
+fi
 python3 -m venv --clear "$directory"
 "$directory/bin/pip" install --quiet --disable-pip-version-check "$@"
 # Written last, so that an interrupted installation is retried.

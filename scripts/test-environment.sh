@@ -18,7 +18,8 @@ export GIT_CONFIG_GLOBAL=/dev/null GIT_CONFIG_NOSYSTEM=1 RCLONE_CONFIG=/dev/null
 # The tests run programs from their directories, and put the paths into commands, LD_PRELOAD and socket addresses.
 is_usable_temporary_directory() {
     local probe status=0
-    [[ $1 =~ ^[A-Za-z0-9_./-]{1,40}$ ]] || return
+    # The runner adds a folder for each job, whose own script may source this file again.
+    [[ $1 =~ ^[A-Za-z0-9_./-]{1,40}(/vikdb-[a-z0-9_]{8})?$ ]] || return
     probe=$(mktemp -q -p "$1") || return
     chmod +x "$probe"
     [ -x "$probe" ] || status=1

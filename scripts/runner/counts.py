@@ -33,10 +33,10 @@ def count_swift_tests(output: str) -> Counts:
 
 
 def count_python_tests(output: str) -> Counts:
-    summaries = re.findall(r"^\d+ (?:failed|passed|skipped).* in [\d.]+s", output, re.MULTILINE)
+    summaries = re.findall(r"^\d+ (?:failed|passed|skipped|error).* in [\d.]+s", output, re.MULTILINE)
     if not summaries:
         return Counts()
-    counts = Counts(sum(int(number) for number in re.findall(r"(\d+) (?:failed|passed)", summaries[-1])))
+    counts = Counts(sum(int(number) for number in re.findall(r"(\d+) (?:failed|passed|error)", summaries[-1])))
     for number, reason in re.findall(r"^SKIPPED \[(\d+)\] .*?: (.*)", output, re.MULTILINE):
         counts.skipped[reason] += int(number)
     return counts

@@ -28,7 +28,12 @@ package enum Prerequisite: String, Sendable {
             """
         case .packetFilter: "unshare --net nft 'table inet probe { chain input { ct state established accept; }; }'"
         case .ipv6: "test -e /proc/net/if_inet6"
-        case .otherUsers: "setpriv --reuid 65534 --regid 65534 --clear-groups --bounding-set -kill true"
+        case .otherUsers:
+            // A toolchain in a private home directory has libraries that only its owner can load.
+            """
+            library=$(grep -m 1 -o '/.*libswiftCore.so' /proc/$PPID/maps)
+            setpriv --reuid 65534 --regid 65534 --clear-groups --bounding-set -kill test -r "$library"
+            """
         default: "command -v \(rawValue)"
         }
     }
@@ -42,7 +47,7 @@ package enum Prerequisite: String, Sendable {
         case .virtualNetwork: "root with network namespaces"
         case .packetFilter: "access to nftables"
         case .ipv6: "a kernel with IPv6"
-        case .otherUsers: "root that can switch users"
+        case .otherUsers: "root that can switch users, and a Swift that they can read"
         default: rawValue
         }
     }

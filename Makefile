@@ -3,6 +3,8 @@
 export SWIFT ?= swift
 # Package.swift then asks for exactly the tested versions of its dependencies.
 export VIKDB_PINNED = 1
+# It would send the `cd` of a script elsewhere.
+unexport CDPATH
 
 .PHONY: build run test suite lint api-check etcd-check archive-check monitoring-check ui-check dist deb deb-check \
 	wheel image artifacts container-check install-check compat-check upgrade-check simulation-check release-check \

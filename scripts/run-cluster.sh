@@ -169,13 +169,19 @@ done
 # Another node may lead by now.
 if latest=$(leader); then leader=$latest; fi
 
-endpoint=
-[ "$port" = 8080 ] || endpoint="  export VIKDB_ENDPOINTS=http://localhost:$port"$'\n'
+# The other terminal probably has the same variables as this one.
+exports=
+if [ "$port" != 8080 ] || [ -n "${VIKDB_ENDPOINTS:-}" ]; then
+    exports+="  export VIKDB_ENDPOINTS=http://localhost:$port"$'\n'
+fi
+if [ -n "${http_proxy:-}${all_proxy:-}${ALL_PROXY:-}" ]; then
+    exports+="  export no_proxy=localhost,\$no_proxy"$'\n'
+fi
 cat <<END
 
 The cluster is ready; node$leader leads. In another terminal:
 
-$endpoint  ./vikdb put greeting hello && ./vikdb get greeting
+$exports  ./vikdb put greeting hello && ./vikdb get greeting
   curl -X PUT http://localhost:${apis[1]}/raw/greeting -d "hello again"
   curl http://localhost:${apis[2]}/raw/greeting
   ./vikdb status

@@ -56,6 +56,12 @@ extension ProcessTests {
             return nodes
         }
 
+        /// Returns once the survivor knows no leader. Until then, it rejects the empty stores of other members.
+        private func killAllButFirst(of nodes: [ChildProcess]) throws {
+            for node in nodes.dropFirst() { node.kill() }
+            try wait(for: "no leader is known", from: "curl -s \(apis[0])/readyz")
+        }
+
         /// The machine gets a new member, or one whose own machine is lost.
         @Test(arguments: ["node3 -learner", "node2"])
         func addingTheMachineOfADrillRetiresNobody(member: String) throws {
@@ -77,8 +83,7 @@ extension ProcessTests {
         @Test func emptyFoundersThatWaitedThroughARecoveryJoinOnceTheyAreAdded() throws {
             var nodes = try startCluster()
             defer { extendLifetime(nodes) }
-            for node in 1...2 { nodes[node].kill() }
-            try wait(for: "\"is_leader\":false", from: "curl -s \(apis[0])/cluster/status | tr -d ' '")
+            try killAllButFirst(of: nodes)
             try succeed("rm -r data1 data2")
             for node in 1...2 {
                 nodes[node] = try start(node)
@@ -98,8 +103,7 @@ extension ProcessTests {
             var nodes = try startCluster()
             defer { extendLifetime(nodes) }
             try ask(0, "backup backup.vik")
-            for node in 1...2 { nodes[node].kill() }
-            try wait(for: "\"is_leader\":false", from: "curl -s \(apis[0])/cluster/status | tr -d ' '")
+            try killAllButFirst(of: nodes)
             try succeed("rm -r data1")
             nodes[1] = try start(1)
             try wait(for: "the cluster has data", from: "curl -s \(apis[1])/readyz")

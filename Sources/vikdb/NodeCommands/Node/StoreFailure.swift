@@ -22,8 +22,8 @@ enum StoreFailure {
         guard case .retired = failure else { return (message, EXIT_FAILURE) }
         let store = StoreReplacement(logDirectory: directories.walPath, tableDirectory: directories.sstableDir)
         let advice =
-            "The data stays, and vikdb dump reads its files. To rejoin, start the node again, with the recovered node in "
-            + "-join and without -cluster, after moving the data aside: "
+            "The data stays, and vikdb dump reads its files. To rejoin, start the node again, with the recovered "
+            + "node in -join and without -cluster, after moving the data aside: "
             + store.command(movingInto: "retired-\(WallClock.now.seconds)")
         return ("\(message). \(advice)", retirementStatus)
     }

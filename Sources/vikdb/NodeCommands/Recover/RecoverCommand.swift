@@ -90,8 +90,8 @@ struct RecoverCommand: Subcommand {
             throw failure
         } catch let error as StorageError where error.isDamage {
             throw CommandFailure(
-                "\(error). If another member has its data, run this command there. Otherwise move this store aside, and "
-                    + "name this node in -lost", status: 2)
+                "\(error). If another member has its data, run this command there. Otherwise move this store "
+                    + "aside, and name this node in -lost", status: 2)
         } catch StorageError.locked(let path) {
             throw CommandFailure("\(StorageError.locked(path: path)): stop this node first", status: 2)
         } catch {

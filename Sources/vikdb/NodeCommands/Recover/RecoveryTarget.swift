@@ -77,8 +77,8 @@ struct RecoveryTarget {
         guard member.address != Member.loneAddress, let recorded = currentAddress(of: member) else { return advertised }
         if let advertised, advertised != recorded, SystemHosts.isBindable(recorded.host) != true {
             throw CommandFailure(
-                "nothing was changed: this store records its node at \(member.address), which is not an address of this "
-                    + "machine. Add new-addresses = \(member.address)=\(advertised) to its settings", status: 2)
+                "nothing was changed: this store records its node at \(member.address), which is not an address "
+                    + "of this machine. Add new-addresses = \(member.address)=\(advertised) to its settings", status: 2)
         }
         return recorded
     }

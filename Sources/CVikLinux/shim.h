@@ -1,3 +1,4 @@
+#include <fcntl.h>
 #include <malloc.h>
 #include <sched.h>
 #include <sys/prctl.h>
@@ -18,6 +19,11 @@ extern int sched_getaffinity(pid_t process, size_t size, cpu_set_t *cores);
 /* Like pread, but with RWF_NOWAIT: it returns only what is in the page cache. */
 static inline ssize_t vik_read_cached(int descriptor, void *buffer, size_t count, __off_t offset) {
     return preadv2(descriptor, &(struct iovec){buffer, count}, 1, offset, 8);
+}
+
+/* Turns O_DIRECT on or off, whose value depends on the architecture. */
+static inline int vik_set_direct_io(int descriptor, int is_on) {
+    return fcntl(descriptor, F_SETFL, is_on ? __O_DIRECT : 0);
 }
 
 /* The number of cores that this thread may run on; 0 if it is unknown. */

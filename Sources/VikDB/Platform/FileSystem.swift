@@ -43,9 +43,13 @@ package protocol FileSystem: Sendable {
     /// - Throws: `.locked` if another process holds a conflicting lock; `.io` with the operation `lock` if the file
     ///   system does not support locks.
     func lock(_ path: String, create: Bool) throws(StorageError) -> any FileLock
+    /// The same files, which bypass the page cache if they are opened for reading and the file system allows that.
+    var uncached: any FileSystem { get }
 }
 
 extension FileSystem {
+    package var uncached: any FileSystem { self }
+
     package func removeGradually(_ path: String) throws(StorageError) { try remove(path) }
 
     /// Durably renames `temporary` to `path`, replacing any existing file. Its contents must already be durable.

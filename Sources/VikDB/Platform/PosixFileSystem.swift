@@ -5,10 +5,18 @@ import Glibc
 /// ``DirectoryOwner``.
 package struct PosixFileSystem: FileSystem {
     private let shortage: DescriptorShortage?
+    private var bypassesCache: Bool = false
 
     /// - Parameter shortage: Lets calls wait when there is no file descriptor left; if nil, they fail immediately.
     package init(shortage: DescriptorShortage? = nil) {
         self.shortage = shortage
+    }
+
+    /// It does not wait for a file descriptor, which the node needs more.
+    package var uncached: any FileSystem {
+        var fileSystem = PosixFileSystem()
+        fileSystem.bypassesCache = true
+        return fileSystem
     }
 
     package func open(_ path: String, _ mode: OpenMode) throws(StorageError) -> any File {
@@ -19,6 +27,7 @@ package struct PosixFileSystem: FileSystem {
             case .create: O_RDWR | O_CREAT | O_EXCL
             }
         let descriptor = try openDescriptor(path, access)
+        if mode == .read, bypassesCache { return UncachedFile(path: path, descriptor: descriptor) }
         if mode == .create { DirectoryOwner.adopt(descriptor, at: path) }
         return PosixFile(path: path, descriptor: descriptor)
     }

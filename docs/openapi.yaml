@@ -1800,6 +1800,41 @@ paths:
       parameters: *readParameters
       responses: *headLeasesResponses
 
+  /cluster/check:
+    post:
+      operationId: startCheck
+      tags: [cluster]
+      summary: Start a check of all copies
+      description: |
+        Admin request, which any node forwards to the leader. Each member hashes its state at the returned `version`,
+        and rereads its files. It replaces a running check. 409 means that the leader runs a release without checks.
+      responses: *changeOfMemberResponses
+    get:
+      operationId: getCheck
+      tags: [cluster]
+      summary: The result of the newest check
+      description: As this node has derived it from the members' reports.
+      responses:
+        "200":
+          description: The result.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Check"}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "408": {$ref: "#/components/responses/BodyTooSlow"}
+        "413": {$ref: "#/components/responses/TooLarge"}
+        "417": {$ref: "#/components/responses/ExpectationFailed"}
+        "429": {$ref: "#/components/responses/Overloaded"}
+        "431": {$ref: "#/components/responses/HeadTooLarge"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+    head:
+      operationId: headCheck
+      tags: [cluster]
+      summary: Same as `GET`, without the body
+      responses: *headLeasesResponses
+
   /cluster/backup:
     get:
       operationId: getBackup
@@ -3310,8 +3345,71 @@ components:
           description: Unless it is `off`, `/cluster/status` expects an access token. Absent on a standalone node.
           enum: ["off", observe, enforce]
         warnings: {$ref: "#/components/schemas/Warnings"}
+    Check:
+      type: object
+      required: [success, result, summary, version, interval_seconds, members]
+      properties:
+        success: {const: true}
+        result:
+          description: |
+            `none` before the first check. `failed` if a file is damaged or states differ, also by an earlier finding
+            that still stands. `incomplete` if nothing was found, but something was not checked.
+          enum: [none, running, passed, failed, incomplete]
+        summary: {description: One line for people., type: string}
+        version: {description: Where the states are compared; 0 before the first check., type: integer, minimum: 0}
+        interval_seconds: {description: This node's `-check-every`., type: integer, minimum: 0}
+        age_seconds:
+          description: Every member has completed a check within this time. Absent if one is not known to have.
+          type: integer
+          minimum: 0
+        members:
+          type: array
+          items:
+            type: object
+            required: [node_id, percent, files, state]
+            properties:
+              node_id: {type: string}
+              percent: {type: integer, minimum: 0, maximum: 100}
+              files:
+                type: object
+                required: [status, damage]
+                properties:
+                  status: &checkStatus {enum: [pending, checked, not_checked]}
+                  reason: &checkReason {description: Why it was not checked., type: string}
+                  damage:
+                    type: array
+                    items:
+                      type: object
+                      required: [file, reason]
+                      properties:
+                        file: {type: string}
+                        offset: {type: integer, minimum: 0}
+                        reason: {type: string}
+              state:
+                type: object
+                required: [status]
+                properties:
+                  status: *checkStatus
+                  reason: *checkReason
+                  hash: {description: Absent for a standalone node., type: string, pattern: "^[0-9a-f]{16}$"}
+        difference:
+          description: Absent unless states differ.
+          type: object
+          required: [version, groups]
+          properties:
+            version: {$ref: "#/components/schemas/Index"}
+            groups:
+              description: The members of one group agree with each other.
+              type: array
+              items:
+                type: object
+                required: [members]
+                properties:
+                  members: {type: array, items: {type: string}}
     Warnings:
-      description: One sentence for each certificate or CA that expires within 30 days. Absent if there is none.
+      description: |
+        One sentence for each certificate or CA that expires within 30 days, and for each finding of a check that
+        concerns this node. Absent if there is none.
       type: array
       items: {type: string}
     ClusterFingerprint:

@@ -45,10 +45,12 @@ package struct HelloFeatures: OptionSet, Sendable {
     package static let expeditedReplies = HelloFeatures(rawValue: 1 << 8)
     /// A heartbeat reply says how much is left of a full disk's reserve.
     package static let spaceReports = HelloFeatures(rawValue: 1 << 9)
+    /// The sender checks its copy at a no-op, and knows the ``PeerRequest``s for checks.
+    package static let checks = HelloFeatures(rawValue: 1 << 10)
 
     /// The features that every node of this build has.
     package static let own: HelloFeatures = [
-        .storeRejection, .logEnd, .diskReports, .questions, .healthReports, .expeditedReplies, .spaceReports,
+        .storeRejection, .logEnd, .diskReports, .questions, .healthReports, .expeditedReplies, .spaceReports, .checks,
     ]
 }
 

@@ -9,6 +9,8 @@ package struct PeerRequest: Equatable, Sendable {
         case metrics
         /// When the receiver last saw each secret of these tokens. Needs ``Level/leaseIDs``.
         case tokenUse([TokenID])
+        /// The receiver's ``CheckReport``. Needs ``HelloFeatures/checks``.
+        case checkReport
         /// A cluster change for the leader to make. Never ``AdminRequest/mergeTables``.
         case change(AdminRequest)
     }
@@ -36,6 +38,8 @@ package struct PeerRequest: Equatable, Sendable {
         case remove = 4
         case transferLeadership = 5
         case tokenUse = 6
+        case check = 7
+        case checkReport = 8
     }
 
     func writeBody(into buffer: inout ByteBuffer) {
@@ -61,6 +65,8 @@ package struct PeerRequest: Equatable, Sendable {
         case .change(.transferLeadership(let nodeName)):
             stamp.write(after: Kind.transferLeadership.rawValue, into: &buffer)
             buffer.writeWireString(nodeName ?? "")
+        case .change(.check): stamp.write(after: Kind.check.rawValue, into: &buffer)
+        case .checkReport: stamp.write(after: Kind.checkReport.rawValue, into: &buffer)
         case .change(.mergeTables): preconditionFailure("merge requests are never forwarded")
         }
     }
@@ -73,6 +79,8 @@ package struct PeerRequest: Equatable, Sendable {
         switch Kind(rawValue: rawKind) {
         case .status: subject = .status
         case .metrics: subject = .metrics
+        case .check: subject = .change(.check)
+        case .checkReport: subject = .checkReport
         case .tokenUse:
             guard let count: UInt16 = body.readInteger(), count <= Self.maxTokens, body.readableBytes >= 8 * Int(count)
             else { throw .truncated("peer request") }
@@ -113,6 +121,7 @@ package struct PeerReply: Equatable, Sendable {
         case notChanged(AdminRejection)
         /// The change may still take effect.
         case unknown
+        indirect case checkReport(CheckReport)
     }
 
     package var id: UInt64
@@ -138,6 +147,7 @@ package struct PeerReply: Equatable, Sendable {
         case impossible = 5
         case notReady = 6
         case unknown = 7
+        case checkReport = 8
     }
 
     func writeBody(into buffer: inout ByteBuffer) {
@@ -159,6 +169,9 @@ package struct PeerReply: Equatable, Sendable {
             buffer.writeInteger(kind.rawValue)
             if let reason { buffer.writeWireString(reason) }
         case .unknown: buffer.writeInteger(Kind.unknown.rawValue)
+        case .checkReport(let report):
+            buffer.writeInteger(Kind.checkReport.rawValue)
+            report.write(into: &buffer)
         }
     }
 
@@ -175,6 +188,7 @@ package struct PeerReply: Equatable, Sendable {
             try checkIndex(index)
             outcome = .changed(index)
         case .unknown: outcome = .unknown
+        case .checkReport: outcome = .checkReport(try CheckReport(from: &body))
         case .notLeader: outcome = .notChanged(.notLeader(leader: nil))
         case .noSuchMember, .busy, .impossible, .notReady:
             let reason = try body.readWireString("reason", limit: Self.maxReasonBytes)
@@ -201,6 +215,8 @@ package enum AdminRequest: Equatable, Sendable {
     case transferLeadership(to: String?)
     /// Merges this node's tables until they hold no outdated versions. Does not affect other nodes.
     case mergeTables
+    /// Begins a check of all members' copies. Only a leader with ``HelloFeatures/checks`` knows it.
+    case check
 }
 
 extension AdminRequest: CustomStringConvertible {
@@ -213,6 +229,7 @@ extension AdminRequest: CustomStringConvertible {
         case .remove(let nodeName): "remove \(nodeName)"
         case .transferLeadership(let nodeName): "transfer leadership to \(nodeName ?? "another voter")"
         case .mergeTables: "merge tables"
+        case .check: "check the copies"
         }
     }
 }

@@ -52,6 +52,8 @@ package struct Coverage: Sendable {
         case rollbacksNoticed = "of them, noticed by a leader"
         case rollbacksUnnoticed = "of them, brought up to date unnoticed"
         case olderLogsRejected = "older logs refused beside newer tables"
+        case checksPassed = "checks of the copies that a node saw pass"
+        case checksIncomplete = "checks of the copies that a node saw end incomplete"
         case writesAcknowledged = "writes acknowledged"
         case writesRejected = "writes refused"
         case writesUnknown = "writes unknown"

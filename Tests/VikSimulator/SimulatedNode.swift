@@ -151,6 +151,7 @@ final class SimulatedProcess {
     var seenTerm: Term = 0
     var seenCommit: LogIndex = 0
     var seenApplied: LogIndex = 0
+    var seenChecks = CheckSummary()
     var wasLeader = false
     /// Whether it was the leader before its last turn.
     var ledBefore = false

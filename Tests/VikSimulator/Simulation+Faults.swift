@@ -10,6 +10,7 @@ extension Simulation {
     func startFaults() {
         isFaulty = true
         scheduleFault()
+        if profile.requestsChecks { scheduleRequestedCheck() }
         if profile.restoresBackups { scheduleBackup() }
     }
 

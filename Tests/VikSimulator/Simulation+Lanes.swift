@@ -81,7 +81,7 @@ extension Simulation {
                 case .apply: draw(20...1_000)
                 case .background: draw(500...10_000) * process.node.slowness
                 case .read, .fetch, .watch, .prefetch: draw(10...1_000)
-                case .disk, .snapshot, .compress: draw(10...5_000)
+                case .disk, .snapshot, .compress, .check: draw(10...5_000)
                 }
             let longer = isFaulty && profile.hasSlowJobs && chance(1) ? draw(10_000...200_000) : 0
             let delay = now < lane.delay.until ? lane.delay.time : 0
@@ -132,7 +132,7 @@ extension Simulation {
         let before = writtenBytes(of: process)
         let readsBefore = process.node.disk.readCount
         lane.running.remove(at: Int.random(in: lane.running.indices, using: &random)).run()
-        let readsInOrder = [.log, .background, .snapshot, .watch].contains(lane.lane)
+        let readsInOrder = [.log, .background, .snapshot, .watch, .check].contains(lane.lane)
         let reads = readsInOrder ? 0 : process.node.disk.readCount - readsBefore
         noteEngine(process)
         let followUps = process.executor.submitted.takeAll()

@@ -39,7 +39,7 @@ extension Simulation {
             .timeoutNow, .storeVerdict, .forwardedReply, .peerReply:
             break
         case .forwardedWrite: coverage[.writesForwarded] += 1
-        case .peerRequest: coverage[.changesForwarded] += 1
+        case .peerRequest(let request): if case .change = request.subject { coverage[.changesForwarded] += 1 }
         }
     }
 
@@ -72,6 +72,7 @@ extension Simulation {
         process.wasLeader = core.isLeader
         noteCatchingUp(of: process.node, core)
         noteTrust(in: process.node, core)
+        observeChecks(of: process)
     }
 
     private func noteTrust(in node: SimulatedNode, _ core: borrowing RaftCore) {

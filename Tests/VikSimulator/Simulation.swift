@@ -39,6 +39,8 @@ package final class Simulation {
     /// The current network and disk fault settings: the profile's, or none.
     var hostility: SimulationProfile
     var isFaulty = false
+    /// Whether a scenario has given the checks of the copies something to find.
+    var hasPlantedFault: Bool = false
     private var nextProcessNumber = 1
     /// The port for the next member that moves.
     var nextPort = 7_001

@@ -32,6 +32,8 @@ package struct SimulationProfile: Sendable {
     package var restoresBackups = false
     /// At the end, a majority of the disks appear lost for good: see ``Simulation/loseMajority()``.
     package var losesMajority = false
+    /// An operator starts checks of the copies, besides the scheduled ones.
+    var requestsChecks: Bool = false
 
     // The network. Probabilities are per thousand.
     package var lossChance = 0
@@ -204,6 +206,14 @@ package struct SimulationProfile: Sendable {
         if isBootstrapCalm, nodeCount > 1, chance(30) { scatterFounders() }
         nodeOptions.maxDirectOperations = [0, 2, 16].randomElement(using: &random)!
         if chance(40) { drawHistory(&random) }
+        drawChecks()
+    }
+
+    mutating func drawChecks() {
+        var random = SplitMix64(seed: seed ^ 0xc4ec)
+        nodeOptions.checkInterval = .seconds([0, 1, 1, 3].randomElement(using: &random)!)
+        nodeOptions.checkStepBytes = [1 << 10, 8 << 10, 256 << 10].randomElement(using: &random)!
+        requestsChecks = Bool.random(using: &random)
     }
 
     /// Limits that a run may reach, by age, by size and by the number of tables.

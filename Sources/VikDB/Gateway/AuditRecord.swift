@@ -66,7 +66,7 @@ extension AuditRecord.Subject {
         case .setMember(let nodeName, let address, _): self = .member(nodeName, address: address)
         case .remove(let nodeName), .promote(let nodeName), .transferLeadership(to: let nodeName?):
             self = .member(nodeName)
-        case .transferLeadership(to: nil), .mergeTables: return nil
+        case .transferLeadership(to: nil), .mergeTables, .check: return nil
         }
     }
 

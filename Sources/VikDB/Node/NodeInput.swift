@@ -66,6 +66,9 @@ package enum NodeInput: Sendable {
     indirect case snapshotInstallation(InstallationProgress)
     /// The snapshot lane hashed part of the state for a read. The hash comes with the last part.
     case stateHashed(StateHasher, UInt64?, Caller<ReadOutcome>)
+    /// A check took one step, or its record was saved.
+    indirect case checkStep(CheckStep)
+    indirect case checkSaved(StorageError?)
     /// The compress lane produced the last part of a backup.
     indirect case backupEnded(BackupPart, index: LogIndex, Caller<BackupOutcome>)
     /// An operator's request. `forwards` is whether this node may forward it to the leader.

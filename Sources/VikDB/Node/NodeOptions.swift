@@ -90,6 +90,10 @@ package struct NodeOptions: Sendable {
     /// A stalled transfer is offered again after the first of these timeouts, and abandoned after the second.
     package var snapshotOfferTimeout: NodeDuration = .seconds(1)
     package var snapshotTimeout: NodeDuration = .minutes(1)
+    /// `-check-every`; zero for no scheduled checks.
+    package var checkInterval: Duration = .seconds(86_400)
+    /// How much one step of a check reads. A scheduled check takes one step per tick, or 25 MiB per second.
+    package var checkStepBytes: Int = 256 << 10
 
     package init() {}
 }

@@ -26,7 +26,9 @@ extension NodeShell {
             events.mergesOnRequest()
             return replies.append(.changed(index: applied), to: caller)
         }
-        guard identity.isReplicated else { return reject(.impossible("a standalone node has no other members")) }
+        guard identity.isReplicated || request == .check else {
+            return reject(.impossible("a standalone node has no other members"))
+        }
         guard core.isLeader, let current = core.configuration else {
             if forwards, forward(request, stamp, caller) { return }
             return reject(.notLeader(leader: leaderHello?.apiAddress))
@@ -40,6 +42,9 @@ extension NodeShell {
             case .transferLeadership(let nodeName):
                 try transferLeadership(to: nodeName, of: current)
                 wait(for: .otherLeader)
+            case .check:
+                let (index, term) = try proposeRequestedCheck()
+                wait(for: .entry(index, term))
             case .setMember, .promote, .remove, .mergeTables:
                 let (index, term) = try propose(Self.change(request, of: current))
                 wait(for: .entry(index, term))
@@ -59,7 +64,7 @@ extension NodeShell {
             return .add(nodeName: nodeName, address: address, becomesVoter: becomesVoter)
         case .promote(let nodeName): return .promote(try known(nodeName, in: current).id)
         case .remove(let nodeName): return .remove(try known(nodeName, in: current).id)
-        case .transferLeadership, .mergeTables: preconditionFailure("not a membership change")
+        case .transferLeadership, .mergeTables, .check: preconditionFailure("not a membership change")
         }
     }
 

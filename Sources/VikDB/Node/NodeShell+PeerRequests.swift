@@ -29,7 +29,9 @@ extension NodeShell {
         guard let leader = core.leader, leader != identity.member.id, openLinks.contains(leader),
             members.understands(.questions, leader)
         else { return false }
-        if let obstacle = obstacle(toAsking: leader) {
+        if change == .check, !members.understands(.checks, leader) {
+            replies.append(.notChanged(.impossible("the leader runs a release without checks")), to: caller)
+        } else if let obstacle = obstacle(toAsking: leader) {
             replies.append(.notChanged(obstacle), to: caller)
         } else {
             let deadline = now + options.requestWait
@@ -49,14 +51,18 @@ extension NodeShell {
         return peerRequests.hasRoom ? nil : .notReady("too many requests are waiting for other members")
     }
 
-    func receive(_ reply: PeerReply, from member: MemberID) {
+    func receive(_ reply: PeerReply, from member: MemberID, store: StoreID) {
+        if case .checkReport(let report) = reply.outcome { receive(report, from: member, store: store) }
         if let violation = peerRequests.finish(reply, from: member, &replies) { reject(member, violation) }
     }
 
     // MARK: At the target member
 
-    /// Only changes arrive here. ``NodeLoop`` serves reports, which do not need the shell.
+    /// ``NodeLoop`` serves the other reports, which do not need the shell.
     func receive(_ request: PeerRequest, from member: MemberID) {
+        if request.subject == .checkReport {
+            return peers.send(.peerReply(PeerReply(id: request.id, .checkReport(ownCheckReport))), to: member)
+        }
         guard case .change(let change) = request.subject else { return }
         let token = request.stamp.token
         events.receivedForwarded(

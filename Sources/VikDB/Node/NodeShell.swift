@@ -69,6 +69,7 @@ package final class NodeShell {
     var background = BackgroundWork()
     var health: HealthMonitor
     var handover: HandoverPolicy
+    var checks: CopyChecks
 
     var status: StatusReporter
     /// Nil for a standalone node, whose elections are a formality.
@@ -130,6 +131,11 @@ package final class NodeShell {
         upkeep = LogUpkeep(recovered)
         health = HealthMonitor(options)
         handover = HandoverPolicy(options)
+        let checkEvents = CheckEvents(logger)
+        let ownChecks = OwnChecks(
+            recovered, identity, cluster: core.presumedClusterID, time: wallClock?() ?? UnixTime(seconds: 0),
+            options: options, lanes: lanes, events: checkEvents)
+        checks = CopyChecks(own: ownChecks, events: checkEvents)
         status = StatusReporter(board)
         links = LinkMonitor(logger, ownAddress: identity.member.address?.description ?? "")
         if identity.isReplicated { elections = ElectionLog(logger, members: members, options: options) }
@@ -141,10 +147,12 @@ package final class NodeShell {
         bootstrapIfPossible()
         publish()
         publishSizes()
+        publishChecks()
     }
 
     /// The last entry that the engine has applied.
     package var applied: LogIndex { applier.stage.applied }
+    package var checkSummary: CheckSummary { checks.summary }
     package var isClosed: Bool { phase == .closed }
     package var isInBackground: Bool { background.isBusy }
     package var failure: StorageError? { if case .failed(let error) = phase { error } else { nil } }
@@ -153,6 +161,7 @@ package final class NodeShell {
     package var ticksUntilDue: Int {
         guard now > activeAt + .tick, phase == .running else { return 1 }
         guard !hasPendingWrites, applied == core.lastIndex, outgoing.isEmpty else { return 1 }
+        if checks.own.isRunning { return 1 }
         if core.isLeader, expiry.time.awaitsExpiry { return 1 }
         return min(core.ticksUntilTimeout, options.maxIdleTime.ticks)
     }
@@ -202,6 +211,7 @@ package final class NodeShell {
             core.disconnected(member)
         case .appendsOpened(let member):
             openLinks.insert(member)
+            checks.peers.noteConnection(to: member)
             core.setAppends(to: member, areCutOff: false)
         case .appendsCutOff(let member):
             openLinks.remove(member)
@@ -256,6 +266,8 @@ package final class NodeShell {
                 finishInstalling(installed.offer, installed.configuration)
             }
         case .backgroundDone(let outcome): backgroundEnded(outcome)
+        case .checkStep(let step): finish(step)
+        case .checkSaved(let error): checks.own.finishSaving(error)
         case .freeSpace(let bytes, let files): measured(bytes: bytes, files: files)
 
         case .forwardedWritesEnded(let member, let replies): reply(replies, toForwardedBy: member)
@@ -342,6 +354,7 @@ package final class NodeShell {
         forwarded.expire(at: now, &replies)
         peerRequests.expire(at: now, &replies)
         transferLeadershipToFitterVoter()
+        continueCheck()
         hasTicked = true
         if now.isMultiple(of: options.housekeepingInterval), phase.isLogOpen { runHousekeeping() }
     }
@@ -368,7 +381,7 @@ package final class NodeShell {
         case .forwardedWrite(let write): return receive(write, from: member)
         case .forwardedReply(let reply): return receive(reply, from: member)
         case .peerRequest(let request): return receive(request, from: member)
-        case .peerReply(let reply): return receive(reply, from: member)
+        case .peerReply(let reply): return receive(reply, from: member, store: store)
         default: break
         }
         do throws(PeerViolation) {

@@ -24,11 +24,13 @@ package enum Lane: Int, Sendable, CaseIterable {
     case watch
     /// Reads the keys of writes before they are applied.
     case prefetch
+    /// Checks this node's copy. No other work waits for it.
+    case check
 
     /// Whether jobs run one at a time, in the order of submission. Those of other lanes run in any order.
     package var isOrdered: Bool {
         switch self {
-        case .log, .apply, .background, .snapshot: true
+        case .log, .apply, .background, .snapshot, .check: true
         case .read, .disk, .fetch, .compress, .watch, .prefetch: false
         }
     }
@@ -36,7 +38,7 @@ package enum Lane: Int, Sendable, CaseIterable {
     /// How many of its jobs run at once.
     package func maxThreads(cores: Int) -> Int {
         switch self {
-        case .log, .apply, .background, .snapshot: 1
+        case .log, .apply, .background, .snapshot, .check: 1
         // With at least two, a get need not wait for a long range.
         case .read: min(max(2, cores / 2), 8)
         case .disk: Self.maxClientDiskJobs

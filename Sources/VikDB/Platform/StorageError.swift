@@ -1,5 +1,6 @@
 import Glibc
 import NIOCore
+import VikWire
 
 /// A file system error, or a problem with a file's contents.
 package enum StorageError: Error, Equatable, Sendable, CustomStringConvertible {
@@ -77,6 +78,23 @@ package enum StorageError: Error, Equatable, Sendable, CustomStringConvertible {
         case .incompatible(let path, let reason), .rolledBack(let path, let reason), .retired(let path, let reason):
             "\(path): \(reason)"
         }
+    }
+}
+
+extension FileDamage {
+    /// Nil unless the error shows that a file is corrupt, or that its disk cannot read it.
+    package init?(_ error: StorageError) {
+        switch error {
+        case .corrupt(let path, let offset, let reason): self.init(path: path, offset: offset, reason: reason)
+        case .io(let operation, let path, let code) where Self.isReadFailure(operation, code):
+            self.init(path: path, offset: nil, reason: errorText(code))
+        default: return nil
+        }
+    }
+
+    /// Besides EIO, Linux reports a file system's own checksums as EBADMSG, and its broken structures as EUCLEAN.
+    private static func isReadFailure(_ operation: String, _ code: Int32) -> Bool {
+        ["open", "stat", "read"].contains(operation) && [EIO, EBADMSG, EUCLEAN].contains(code)
     }
 }
 

@@ -157,7 +157,7 @@ extension Lane {
     fileprivate var niceness: Int32 {
         switch self {
         case .log, .apply, .read, .disk, .fetch, .watch, .prefetch: 0
-        case .background, .snapshot, .compress: 10
+        case .background, .snapshot, .compress, .check: 10
         }
     }
 }

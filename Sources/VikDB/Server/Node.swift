@@ -143,7 +143,7 @@ extension Node {
         return (ProbeText.live(self.status).isPassed, ProbeText.ready(status).isPassed, words)
     }
 
-    /// This node's report for clients of other members, exactly as its own clients see it. Nil for a change.
+    /// This node's report for clients of other members, exactly as its own clients see it. Nil for the shell's.
     func text(about subject: PeerRequest.Subject) -> ByteBuffer? {
         switch subject {
         case .status: Response.clusterStatus(status.reportable).body
@@ -152,7 +152,7 @@ extension Node {
                 string: MetricsText(status.reportable, counters, metrics, droppedAuditLines: api.auditLog?.droppedLines)
                     .text)
         case .tokenUse(let ids): tokens.usage.report(on: ids).text
-        case .change: nil
+        case .change, .checkReport: nil
         }
     }
 }

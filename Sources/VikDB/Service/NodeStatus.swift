@@ -189,6 +189,8 @@ package struct NodeStatus: Sendable, Equatable {
     package var peers: [PeerStatus]?
     /// What will stop the node from serving unless somebody acts, such as a certificate that expires soon.
     package var warnings: [String] = []
+    /// As of the last second.
+    package var checks = CheckStatus()
     /// Lets clients without a token know whether they may read the cluster's status; nil for a standalone node.
     package var tokenMode: TokenMode?
     /// When the node's loop last ticked, on ``MonotonicClock``; nil if no loop drives the node, as in the simulator.

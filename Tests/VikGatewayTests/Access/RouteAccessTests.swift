@@ -32,7 +32,7 @@ import VikTestSupport
             case (.get, "/history"), (.get, "/history/diff"):
                 Sample(need: .history, target: path + "?prefix=app/&since=0")
             case (_, "/cluster/backup"), (_, "/cluster/log"): Sample(need: .backup)
-            case (.get, "/cluster/archive"): Sample(need: .token)
+            case (.get, "/cluster/archive"), (.get, "/cluster/check"): Sample(need: .token)
             case (.put, "/cluster/archive"):
                 Sample(need: .backup, target: path + "?through=1&cluster=" + String(repeating: "1", count: 32))
             case (.delete, "/history"): Sample(need: .admin, target: "/history?through=0")
@@ -62,7 +62,7 @@ import VikTestSupport
             case (_, "/v3/watch"): Sample(need: .read, body: #"{"create_request":\#(etcdKey)}"#)
             case (.post, "/cluster/members"), (.delete, "/cluster/members/:id"), (_, "/cluster/members/:id/promote"),
                 (_, "/cluster/leader"), (_, "/cluster/state-hash"), (.delete, "/cluster/archive"),
-                (_, "/maintenance/merge"),
+                (_, "/maintenance/merge"), (.post, "/cluster/check"),
                 (_, "/auth/mode"), (_, "/v3/maintenance/defragment"), (_, "/v3/maintenance/hash"):
                 Sample(need: .admin)
             case (_, let path) where path.hasPrefix("/auth/tokens"): Sample(need: .admin)

@@ -46,6 +46,7 @@ extension SimulationProfile {
         func chance(_ percent: Int) -> Bool { Int.random(in: 0..<100, using: &random) < percent }
         func pick<Value>(_ values: Value...) -> Value { values.randomElement(using: &random)! }
         var http = HTTPProfile()
+        drawChecks()
 
         faultyTime = .random(in: 5_000_000...9_000_000, using: &random)
         pauseTime = 100_000...3_000_000

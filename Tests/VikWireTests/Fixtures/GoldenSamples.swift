@@ -154,7 +154,7 @@ enum GoldenSamples {
             ("configuration-alone", .configuration(alone)),
             ("configuration-fifteen", .configuration(fifteen)),
         ] + messages + ofVersion2 + questions + ofVersion3 + ofVersion4 + ofVersion5 + ofVersion6 + ofVersion7
-        + health + ofVersion8 + ofVersion9 + ofVersion10 + ofVersion11 + ofVersion12
+        + health + ofVersion8 + ofVersion9 + ofVersion10 + ofVersion11 + ofVersion12 + checks
 
     private static let ofVersion12: [(name: String, value: GoldenValue)] = {
         func entry(_ proposal: Proposal) -> GoldenValue { .entry(Entry.batch(from: 1_003, term: 7, [proposal])[0]) }
@@ -482,6 +482,26 @@ enum GoldenSamples {
             ("forwarded-reply-granted-id", reply(.leased(1_003, .granted(id: 48_151_623_420_815)))),
             ("forwarded-reply-lease-exists", reply(.leased(1_003, .exists))),
             ("ask-token-use", .message(.peerRequest(PeerRequest(id: 7, .tokenUse([12, 40]))))),
+        ]
+    }()
+
+    /// Added to version 12 later.
+    private static let checks: [(name: String, value: GoldenValue)] = {
+        var results = CheckResults()
+        let empty = CheckReport(applied: 7, age: nil, results)
+        results.run = CheckRun(index: 1_003)
+        results.run?.isRequested = true
+        results.run?.percent = 60
+        results.run?.state = .skipped(reason: "no memory")
+        results.digest = StateDigest(index: 900, hash: transfer)
+        results.add(FileDamage(path: "sstables/000012.sst", offset: 40_960, reason: "bad checksum"))
+        results.add(FileDamage(path: "wal/hard-state", offset: nil, reason: "it is missing"))
+        let full = CheckReport(applied: 1_010, age: 86_400, results)
+        return [
+            ("request-check", .message(.peerRequest(PeerRequest(id: 7, .change(.check))))),
+            ("request-check-report", .message(.peerRequest(PeerRequest(id: 7, .checkReport)))),
+            ("check-report-empty", .message(.peerReply(PeerReply(id: 7, .checkReport(empty))))),
+            ("check-report", .message(.peerReply(PeerReply(id: 7, .checkReport(full))))),
         ]
     }()
 

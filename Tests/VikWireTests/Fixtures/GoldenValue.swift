@@ -192,6 +192,8 @@ private func describe(_ message: Message) -> String {
             case .change(.remove(let nodeName)): "remove \(nodeName)"
             case .change(.transferLeadership(let nodeName)): "leadership to \(nodeName ?? "any")"
             case .change(.mergeTables): "none"
+            case .change(.check): "check"
+            case .checkReport: "check report"
             }
         return type + ", \(question.id), \(subject)"
     case .peerReply(let answer):
@@ -205,6 +207,7 @@ private func describe(_ message: Message) -> String {
             case .notChanged(.impossible(let why)): "impossible: \(why)"
             case .notChanged(.notReady(let why)): "not ready: \(why)"
             case .unknown: "unknown"
+            case .checkReport(let report): "applied \(report.applied), damage \(report.results.damage.map(\.location))"
             }
         return type + ", \(answer.id), \(outcome)"
     }

@@ -1,3 +1,4 @@
+import VikService
 import VikWire
 
 /// All endpoints that VikDB serves. A new endpoint needs a row here and a ``RequestHandler``.
@@ -137,6 +138,10 @@ enum EndpointTable {
             "/cluster/state-hash", reading, .admin(HTTPFailure.stateHashForbidden), .read,
             [.takesConsistency, .readsEverything]
         ) { _, query, _ throws(HTTPFailure) in StateHashHandler(parameters: try ReadParameters(query)) },
+        Endpoint("/cluster/check", reading, .token) { _, _, _ in StatusHandler { .check($0.status.checks) } },
+        Endpoint("/cluster/check", [.post], .admin(HTTPFailure.checkForbidden), .administration, .isNeverRedirected) {
+            _, _, _ in AdministrationHandler(.check)
+        },
         Endpoint("/maintenance/merge", [.post], .admin(HTTPFailure.maintenanceForbidden), .maintenance) {
             _, _, _ in AdministrationHandler(.mergeTables)
         },

@@ -62,7 +62,9 @@ struct HealthMonitor {
     ) -> (log: StallWatch.Turn?, lanes: StallWatch.Turn?, apply: StallWatch.Turn?) {
         monitor.tick(updating: &idleTime)
         var longest: NodeDuration = .zero
-        for lane in idleTime.indices where lane != Lane.log.rawValue && idleTime[lane] > longest {
+        // Nothing waits for a check, and all members check at once.
+        for lane in idleTime.indices
+        where lane != Lane.log.rawValue && lane != Lane.check.rawValue && idleTime[lane] > longest {
             slowestLane = Lane(rawValue: lane)!
             longest = idleTime[lane]
         }

@@ -32,6 +32,12 @@ struct PeerRequests {
 
     var hasRoom: Bool { reports.values.reduce(changes.count) { $0 + $1.clients.count } < Self.limit }
 
+    /// For a request for which no client waits.
+    mutating func takeID() -> UInt64 {
+        lastID &+= 1
+        return lastID
+    }
+
     /// Identical requests to a member are coalesced, so that clients cannot overload its loop.
     ///
     /// - Returns: the request to send; nil if an identical one is already pending.
@@ -72,7 +78,7 @@ struct PeerRequests {
             case .changed(let index): .changed(index: index)
             case .notChanged(let rejection): .notChanged(rejection)
             case .unknown: .unknown(.leadershipLost)
-            case .text: nil
+            case .text, .checkReport: nil
             }
         endChange(reply.id, with: outcome ?? Self.lostChange, &replies)
         return outcome == nil ? .answersOtherwise(reply.id) : nil

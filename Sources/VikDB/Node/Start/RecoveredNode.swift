@@ -11,6 +11,7 @@ package struct RecoveredNode {
     /// Measures the free space of both directories.
     let fileSystem: any FileSystem
     let directories: [String]
+    let checkRecord: CheckRecord?
 
     /// Opens `logDirectory` and `tableDirectory`.
     ///
@@ -57,7 +58,7 @@ package struct RecoveredNode {
         }
         return RecoveredNode(
             log: log, engine: engine, state: state, fileSystem: fileSystem,
-            directories: [logDirectory, tableDirectory])
+            directories: [logDirectory, tableDirectory], checkRecord: CheckRecord.read(in: logDirectory, fileSystem))
     }
 
     /// The log and the engine ignore each other's files. A store with swapped directories would therefore look new, and

@@ -48,6 +48,8 @@ package final class Engine: Sendable {
         /// Likewise the applied index, if an operator requested that sweep.
         var operatorSweptIndex: LogIndex?
         var history = HistoryState()
+        /// The state at the newest check, until it is taken.
+        var lastPin: (index: LogIndex, view: EngineView?) = (0, nil)
     }
 
     package let options: EngineOptions
@@ -61,6 +63,8 @@ package final class Engine: Sendable {
     private let appliedBytes = Atomic<UInt64>(0)
     /// Merges drop the effects of transactions up to this log index.
     let effectsFloor = Atomic<LogIndex>(0)
+    /// See ``pinChecks(after:)``.
+    let checkFloor: Atomic<LogIndex> = Atomic(.max)
     /// See ``trimEffects(_:)``.
     let trimsEffects = Atomic<Bool>(false)
     /// How many tombstones in the active memtable make its flush worthwhile, however small it is.

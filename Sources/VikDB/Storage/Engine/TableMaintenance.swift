@@ -47,6 +47,8 @@ struct TableMaintenance {
             isSweeping: scheduler.isSweeping, counters: counters, lastMerge: lastMerge)
     }
 
+    func verifyManifest(_ fileSystem: any FileSystem) throws(StorageError) { try versions.verifyManifest(fileSystem) }
+
     /// See ``Engine/trimEffects(_:)``.
     mutating func trimEffects(_ isOn: Bool) { scheduler.trimsEffects = isOn }
 

@@ -179,6 +179,8 @@ final class LogCatalog: Sendable {
         }
     }
 
+    var liveSegments: [(number: UInt32, size: UInt32)] { state.withLock { $0.segments.sizes } }
+
     func isLive(_ segment: UInt32) -> Bool { state.withLock { $0.segments.contains(segment) } }
 
     /// The file of a segment, which is opened if necessary; nil if the segment was discarded in the meantime.

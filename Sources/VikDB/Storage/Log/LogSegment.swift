@@ -104,6 +104,8 @@ struct LiveSegments {
 
     var bytesOnDisk: UInt64 { segments.reduce(0) { $0 + UInt64($1.size) } }
 
+    var sizes: [(number: UInt32, size: UInt32)] { segments.map { ($0.number, $0.size) } }
+
     func bytes(before number: UInt32) -> UInt64 {
         segments.prefix { $0.number < number }.reduce(0) { $0 + UInt64($1.size) }
     }

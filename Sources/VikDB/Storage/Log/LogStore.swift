@@ -144,6 +144,14 @@ package final class LogStore: Sendable {
 
     // MARK: Reading
 
+    /// One for each live segment, as far as the log is durable now.
+    func segmentScrubs(in directory: String, _ fileSystem: any FileSystem) -> [SegmentScrub] {
+        let durable = writer.withLock { $0.durable }
+        return catalog.liveSegments.map { number, size in
+            SegmentScrub(number, bytes: size, durable: durable, in: directory, catalog, fileSystem)
+        }
+    }
+
     /// Returns entries from `first` through `last`, limited to `maxBytes` bytes but at least one entry. The result is
     /// empty only if the log does not hold `first`, perhaps because it was superseded or discarded in the meantime.
     /// Safe on any thread.

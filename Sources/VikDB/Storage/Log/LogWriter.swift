@@ -31,7 +31,7 @@ struct LogWriter: Sendable {
     /// The offset at which the written records of the segment end.
     private var end: UInt32
     /// How far the log is durable.
-    private var durable: LogPosition
+    private(set) var durable: LogPosition
     /// The offset up to which the segment's blocks have been written; nil if that does not matter on this file system.
     private var writtenEnd: UInt32?
     private var hasEndMark: Bool

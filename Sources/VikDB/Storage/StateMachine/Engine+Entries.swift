@@ -11,6 +11,7 @@ extension Engine {
         let payload = entry.payload
         switch entry.kind {
         case .noOp:
+            pinIfCheck(entry, after: writer.applied)
             return nil
         case .configuration:
             writer.stateMachine.level = nil

@@ -3,6 +3,7 @@ import Logging
 import Synchronization
 import VikClientCommands
 import VikDB
+import VikNode
 import VikPlatform
 import VikTransport
 import VikWire
@@ -60,7 +61,7 @@ enum NodeProgram {
                     metadata: ["wal_path": "\(settings.logDirectory)", "sstable_dir": "\(settings.tableDirectory)"])
             }
         } catch {
-            if case .storage(let failure) = error { exitIfFailed(failure, flags) }
+            if case .storage(let failure) = error { exitIfFailed(failure, flags, hasRun: false) }
             reject("\(error)", status: error.exitStatus)
         }
         guard let node = started else { StandardError.end(status: EXIT_SUCCESS) }
@@ -85,14 +86,14 @@ enum NodeProgram {
             return termination.membersToAsk
         }
         let isReplaced = membersToAsk != nil
-        exitIfFailed(termination.withLock { $0.failure }, flags)
+        exitIfFailed(termination.withLock { $0.failure }, flags, hasRun: true)
         if !isReplaced {
             signals.restoreDefaults()
             logger.notice("stopping", metadata: ["signal": "\(signal)"])
         }
         manager?.end(isForGood: !isReplaced)
         let unfinished = node.stop()
-        exitIfFailed(termination.withLock { $0.failure }, flags)
+        exitIfFailed(termination.withLock { $0.failure }, flags, hasRun: true)
         guard unfinished.isEmpty else {
             reject("stopped without waiting for \(unfinished.joined(separator: ", "))", status: EXIT_FAILURE)
         }
@@ -182,8 +183,11 @@ enum NodeProgram {
         StandardError.reject(sentence, status: status)
     }
 
-    private static func exitIfFailed(_ failure: StorageError?, _ flags: Flags) {
+    private static func exitIfFailed(_ failure: StorageError?, _ flags: Flags, hasRun: Bool) {
         guard let failure else { return }
+        if hasRun {
+            CheckRecord.noteFailure(failure, in: flags.directories.walPath, at: WallClock.now, PosixFileSystem())
+        }
         let (message, status) = StoreFailure.record(failure, in: flags.directories)
         reject(message, status: status)
     }

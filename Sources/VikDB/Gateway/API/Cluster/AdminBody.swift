@@ -13,6 +13,7 @@ package enum AdminBody {
         case .setMember: try setMember(body.readableBytesUInt8Span)
         case .transferLeadership: .transferLeadership(to: try target(body.readableBytesUInt8Span))
         case .mergeTables: .mergeTables
+        case .check: .check
         case .remove(let nodeName): .remove(nodeName: nodeName)
         case .promote(let nodeName): .promote(nodeName: nodeName)
         }
@@ -93,6 +94,7 @@ package enum AdminRoute: Equatable {
     case remove(nodeName: String)
     case promote(nodeName: String)
     case transferLeadership
+    case check
     /// Affects only this node.
     case mergeTables
 }

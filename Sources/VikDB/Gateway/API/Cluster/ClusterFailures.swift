@@ -42,6 +42,14 @@ extension HTTPFailure {
                 : "only callers on the node's own machine, or at its -admin-addr, may merge tables")
     }
 
+    static func checkForbidden(_ access: AdminAccess, knowsLeader: Bool) -> HTTPFailure {
+        HTTPFailure(
+            .forbidden,
+            access == .nobody
+                ? "checks are started at the node's -admin-addr, not here"
+                : "only admins, and callers on the node's own machine or at its -admin-addr, may start a check")
+    }
+
     static func tokensForbidden(_ access: AdminAccess, knowsLeader: Bool) -> HTTPFailure {
         HTTPFailure(
             .forbidden,

@@ -31,7 +31,7 @@ struct AdministrationHandler: RequestHandler {
         self.route = route
         switch route {
         case .remove(let nodeName), .promote(let nodeName): subject = .member(nodeName)
-        case .setMember, .transferLeadership, .mergeTables: break
+        case .setMember, .transferLeadership, .mergeTables, .check: break
         }
     }
 

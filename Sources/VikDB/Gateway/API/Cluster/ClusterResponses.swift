@@ -44,7 +44,8 @@ extension Response {
 
 extension JSONWriter {
     mutating func writeWarnings(of status: NodeStatus) {
-        if !status.warnings.isEmpty { field("warnings", strings: status.warnings) }
+        let warnings = status.checks.warnings + status.warnings
+        if !warnings.isEmpty { field("warnings", strings: warnings) }
     }
 
     fileprivate mutating func writeReplication(of status: NodeStatus) {

@@ -68,6 +68,7 @@ package struct MetricsText {
         snapshots(status, counters)
         engine(status, metrics)
         history(status.history, metrics)
+        checks(status.checks)
         if let archive = status.archive {
             gauge(
                 "vikdb_archive_index", "Newest version that can be restored; 0 while the archive has lost files.",
@@ -109,6 +110,19 @@ package struct MetricsText {
         if let droppedAuditLines {
             counter("vikdb_audit_lines_dropped_total", "Lines dropped from the audit log.", UInt64(droppedAuditLines))
         }
+    }
+
+    private mutating func checks(_ status: CheckStatus) {
+        gauge(
+            "vikdb_check_damaged_files", "Files of this node that a check or a read found damaged; should be 0.",
+            UInt64(status.damage.count))
+        gauge(
+            "vikdb_check_differing_members", "Members whose data differed from this node's at a check; should be 0.",
+            UInt64(status.opponents.count))
+        gauge(
+            "vikdb_check_overdue_seconds",
+            "Time since this node should have completed a check; 0 if checks are off or releases are mixed.",
+            status.overdue.wholeSeconds)
     }
 
     private mutating func transactions(_ metrics: NodeMetrics) {
@@ -160,7 +174,7 @@ package struct MetricsText {
         gauge("vikdb_stalled", "Whether a job hangs, or committed entries are not applied in time.", isStalled ? 1 : 0)
         let name = "vikdb_lane_stall_seconds"
         header(name, "Time for which the oldest job of each lane has made no progress; normally below 0.1.", "gauge")
-        for (lane, idleTime) in zip(Lane.allCases, metrics.laneIdleTimes) {
+        for (lane, idleTime) in zip(Lane.allCases, metrics.laneIdleTimes) where lane != .check {
             text += "\(name){lane=\"\(lane)\"} \(idleTime.metricValue)\n"
         }
     }

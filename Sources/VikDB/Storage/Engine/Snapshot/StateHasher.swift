@@ -3,13 +3,15 @@ import VikPlatform
 import VikWire
 
 /// Hashes the state at one applied index step by step, regardless of later writes: every replicated key that exists,
-/// with its version, value and head. Nodes that have applied the same entries get the same hash. Keeps the memtables
-/// and files of that state until it is released.
+/// with its version, value and head. Nodes that have applied the same entries get the same hash, whatever their
+/// releases, so the function must never change. Keeps the memtables and files of that state until it is released.
 ///
 /// `@unchecked Sendable`: passed between threads, but used by one at a time.
 package final class StateHasher: @unchecked Sendable {
     /// The applied index of the state.
     package let index: LogIndex
+    /// The size of the keys and values so far.
+    private(set) var hashedBytes: UInt64 = 0
     private var hash: UInt64 = 0
     private var cursor: VisibleCursor
     private var isStarted = false
@@ -29,6 +31,7 @@ package final class StateHasher: @unchecked Sendable {
             isStarted = true
         }
         var bytes = 0
+        defer { hashedBytes += UInt64(bytes) }
         while cursor.isValid {
             guard bytes < targetBytes else { return nil }
             let stem = cursor.stem

@@ -54,6 +54,15 @@ package struct Manifest {
         return (metadata, end, UInt64(bytes.readableBytes) - end)
     }
 
+    /// Reads CURRENT and its manifest again, as a start would, but accepts no torn record among the synced ones.
+    func verify(in directory: String, _ fileSystem: any FileSystem) throws(StorageError) {
+        let path = EngineFile.current.path(in: directory)
+        var current = try CurrentFile.read(try Self.readAll(try fileSystem.open(path, .read)), path: path)
+        // After a failed replacement, CURRENT may already name the next manifest.
+        if current.manifest == number { current.durableBytes = durable }
+        _ = try Self.load(current, from: directory, fileSystem)
+    }
+
     /// Writes manifest `number`, which begins with `metadata`, and makes it the one in use.
     ///
     /// - Throws: ``StorageError`` if a file cannot be written, synced or renamed. CURRENT still names the old manifest,

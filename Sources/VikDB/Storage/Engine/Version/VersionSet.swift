@@ -113,6 +113,10 @@ struct VersionSet {
         current = Version(metadata, tables)
     }
 
+    func verifyManifest(_ fileSystem: any FileSystem) throws(StorageError) {
+        try manifest.verify(in: directory, fileSystem)
+    }
+
     /// Replaces the manifest if it has grown too long or is outdated, or if an append has failed.
     ///
     /// - Throws: ``StorageError`` if the new manifest cannot be written or the old one cannot be removed.

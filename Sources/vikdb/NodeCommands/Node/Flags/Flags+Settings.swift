@@ -66,6 +66,7 @@ extension Flags {
         settings.node.logRetentionMaxBytes = UInt64(storage.logRetentionMax)
         settings.node.watchHistory = .milliseconds(Int(retention.watchHistory.wholeMilliseconds))
         settings.node.snapshotBytesPerSecond = storage.snapshotRate == 0 ? nil : storage.snapshotRate
+        settings.node.checkInterval = .seconds((storage.checkEvery + .milliseconds(999)).wholeSeconds)
     }
 
     private func setGatewayOptions(in settings: inout NodeSettings) {

@@ -86,4 +86,13 @@ struct StorageFlags: ParsableArguments {
         help: "Maximum snapshot bytes sent per second, before compression; 0 means no limit. If a follower needs "
             + "another snapshot because the log moved on during the last one, the rate doubles.")
     var snapshotRate: Int = 64 << 20
+
+    @Option(
+        name: .both("check-every"),
+        help: .value(
+            "time",
+            "Time between checks of the copies, as by vikdb verify; 0 for none. The leader's setting applies to the "
+                + "whole cluster. A bare number is in hours. From 0 to 365d.", default: "24h"),
+        transform: FlagValues.duration(.zero ... .seconds(365 * 86_400), bareUnit: "h"))
+    var checkEvery: Duration = NodeOptions().checkInterval
 }

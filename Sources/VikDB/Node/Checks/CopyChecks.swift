@@ -1,0 +1,37 @@
+import VikPlatform
+import VikService
+import VikWire
+
+/// All that a node knows about checks: its own, those of its peers, and what follows from both.
+struct CopyChecks {
+    /// A member that has not reached a check's no-op after this time is not waited for.
+    private static let catchUpTimeout: NodeDuration = .seconds(30)
+
+    var own: OwnChecks
+    var peers = PeerChecks()
+    /// The newest no-op that this node has proposed as the leader.
+    var proposed: LogIndex = 0
+    /// The same, if it was for an operator.
+    var requested: LogIndex = 0
+    private(set) var summary = CheckSummary()
+    /// When the summary was first about its current index.
+    private var summarySince: NodeInstant = .start
+    private let events: CheckEvents
+
+    init(own: OwnChecks, events: CheckEvents) {
+        self.own = own
+        self.events = events
+    }
+
+    /// Derives the summary again.
+    ///
+    /// - Parameter applied: this node's last applied entry.
+    mutating func summarize(_ members: [MemberCopy], applied: LogIndex, now: NodeInstant) {
+        let index = CheckSummary.newestIndex(among: members, through: applied)
+        if index != summary.index { summarySince = now }
+        let earlier = summary.difference
+        summary = CheckSummary(
+            members, at: index, awaitsLaggards: now - summarySince < Self.catchUpTimeout, earlier: earlier)
+        if let difference = summary.difference, difference.index != earlier?.index { events.found(difference) }
+    }
+}

@@ -1,0 +1,141 @@
+import VikPlatform
+import VikStorage
+import VikWire
+
+/// Runs the checks of this node's own copy, and keeps their record. Confined to the node's loop.
+struct OwnChecks {
+    /// A check whose step takes this long is reported as skipped until it continues, so that nobody waits for it.
+    private static let maxStepTime: NodeDuration = .minutes(1)
+
+    private(set) var record: CheckRecord
+    /// Every check up to this index has been begun or missed.
+    private var applied: LogIndex
+    /// The newest check that was begun since the node started.
+    private var lastIndex: LogIndex = 0
+    private var nextLane: Lane = .check
+    /// When the pending step was submitted. One runs at a time, because they would pile up behind a disk that hangs.
+    private var stepStart: NodeInstant?
+    private var savedRecord: CheckRecord?
+    private var isSaving: Bool = false
+    private let worker: CheckWorker
+    private let fileSystem: any FileSystem
+    private let directory: String
+    private let options: NodeOptions
+    private let lanes: NodeLanes
+    private let events: CheckEvents
+
+    init(
+        _ recovered: RecoveredNode, _ identity: NodeIdentity, cluster: ClusterID, time: UnixTime, options: NodeOptions,
+        lanes: NodeLanes, events: CheckEvents
+    ) {
+        let store = identity.member.store
+        savedRecord = recovered.checkRecord?.resumed(by: store, in: cluster)
+        record = savedRecord ?? CheckRecord(store: store, cluster: cluster, createdAt: time)
+        applied = recovered.engine.appliedIndex
+        worker = CheckWorker(recovered, hashesState: identity.isReplicated)
+        fileSystem = recovered.fileSystem
+        directory = recovered.directories[0]
+        self.options = options
+        self.lanes = lanes
+        self.events = events
+        recovered.engine.pinChecks(after: recovered.state.hardState.commit)
+        for damage in record.results.damage { events.found(damage) }
+    }
+
+    var run: CheckRun? { record.results.run }
+    var isRunning: Bool { run?.isPending == true }
+
+    func report(at time: UnixTime, now: NodeInstant) -> CheckReport {
+        var results = record.results
+        if let stepStart, now - stepStart >= Self.maxStepTime {
+            results.run?.skip(because: "its disk does not respond")
+        }
+        let age = record.hasCompleted ? time.duration(since: record.completedAt).wholeSeconds : nil
+        return CheckReport(applied: applied, age: age, results)
+    }
+
+    /// Begins the newest check that the engine has applied, if it is new.
+    ///
+    /// - Returns: whether it was.
+    mutating func follow(applied: LogIndex, cluster: @autoclosure () -> ClusterID) -> Bool {
+        guard applied != self.applied else { return false }
+        self.applied = applied
+        let index = lanes.engine.lastPinnedIndex
+        guard index > lastIndex else { return false }
+        lastIndex = index
+        record.cluster = cluster()
+        record.results.run = CheckRun(index: index)
+        nextLane = .check
+        return true
+    }
+
+    /// Stops pacing the current check, if it is the one at `index`.
+    mutating func noteRequested(_ index: LogIndex) {
+        if run?.index == index { record.results.run?.isRequested = true }
+    }
+
+    /// Submits the next step, unless one is pending.
+    mutating func step(isSpaceShort: Bool, now: NodeInstant) {
+        guard stepStart == nil, let run, run.isPending else { return }
+        stepStart = now
+        lanes.run(nextLane) { [worker, bytes = options.checkStepBytes] in
+            .checkStep(worker.step(at: run.index, bytes: bytes, isSpaceShort: isSpaceShort))
+        }
+    }
+
+    /// - Returns: whether the check has ended.
+    mutating func finish(_ step: CheckStep, at time: UnixTime) -> Bool {
+        stepStart = nil
+        for damage in step.damage where record.results.add(damage) { events.found(damage) }
+        if let hash = step.hash { record.results.digest = StateDigest(index: step.run.index, hash: hash) }
+        guard let current = run, current.index == step.run.index else { return false }
+        record.results.run = step.run
+        record.results.run?.isRequested = current.isRequested
+        nextLane = step.nextLane
+        guard !step.run.isPending else { return false }
+        end(step, at: time)
+        return true
+    }
+
+    private mutating func end(_ step: CheckStep, at time: UnixTime) {
+        if step.run.files == .done {
+            if step.damage.isEmpty, !record.results.damage.isEmpty { events.damageIsGone() }
+            record.results.clearDamage()
+            for damage in step.damage { record.results.add(damage) }
+        }
+        record.endedAt = time
+        if step.run.isComplete {
+            record.completedAt = time
+            record.hasCompleted = true
+        }
+        events.ended(step.run)
+    }
+
+    /// A time that the clock has not reached was read before the clock was set back, and would postpone all checks.
+    mutating func limitTimes(to time: UnixTime) {
+        record.endedAt = min(record.endedAt, time)
+        record.completedAt = min(record.completedAt, time)
+    }
+
+    /// Writes the record if more than the progress has changed. After a failure, only the next change tries again.
+    mutating func save() {
+        var durable = record
+        if isRunning { durable.results.run?.percent = 0 }
+        guard !isSaving, durable != savedRecord else { return }
+        isSaving = true
+        savedRecord = durable
+        lanes.run(.check) { [durable, directory, fileSystem] in
+            do throws(StorageError) {
+                try durable.write(in: directory, fileSystem)
+                return .checkSaved(nil)
+            } catch {
+                return .checkSaved(error)
+            }
+        }
+    }
+
+    mutating func finishSaving(_ error: StorageError?) {
+        isSaving = false
+        if let error { events.cannotSave(error) }
+    }
+}

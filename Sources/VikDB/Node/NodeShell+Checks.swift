@@ -1,0 +1,129 @@
+import NIOCore
+import VikPlatform
+import VikService
+import VikStorage
+import VikWire
+
+/// Checks of the members' copies: starting them, following them, and publishing their results (invariant 55).
+extension NodeShell {
+    /// Without a wall clock, the schedule counts from the node's start.
+    private var checkTime: UnixTime { history.wallClock?() ?? UnixTime(seconds: UInt64((now - .start).seconds)) }
+
+    // MARK: Starting
+
+    /// Logs the no-op at which all members hash their state, for an operator.
+    func proposeRequestedCheck() throws(AdminRejection) -> (index: LogIndex, term: Term) {
+        guard let entry = proposeCheck() else { throw .busy("the leader is overloaded or transferring leadership") }
+        checks.requested = entry.index
+        return entry
+    }
+
+    private func proposeCheck() -> (index: LogIndex, term: Term)? {
+        guard let (index, term) = core.propose([Proposal(.noOp, ByteBuffer())]) else { return nil }
+        checks.proposed = index
+        return (index, term)
+    }
+
+    /// A scheduled check never replaces a running one, or one that outlasts the interval would never finish.
+    private func proposeCheckIfDue() {
+        guard core.isLeader, options.checkInterval > .zero, hasAppliedOwnTerm else { return }
+        let isProposed = checks.proposed > applied && checks.proposed <= core.lastIndex
+        guard !isProposed, checks.summary.result != .running else { return }
+        guard checkTime.duration(since: checks.own.record.endedAt) >= options.checkInterval else { return }
+        _ = proposeCheck()
+    }
+
+    // MARK: This node's copy
+
+    /// Called once per tick, which paces a scheduled check.
+    func continueCheck() {
+        guard phase == .running else { return }
+        if checks.own.follow(applied: applied, cluster: core.presumedClusterID) {
+            checks.own.noteRequested(checks.requested)
+            exchangeCheckReports()
+        }
+        stepCheck()
+    }
+
+    private func stepCheck() {
+        guard checks.own.isRunning else { return }
+        // The pin gives way well before writes are rejected.
+        checks.own.step(isSpaceShort: disk.isFull || !disk.hasPlenty(times: 2), now: now)
+    }
+
+    func finish(_ step: CheckStep) {
+        let hasEnded = checks.own.finish(step, at: checkTime)
+        guard phase == .running else { return }
+        if hasEnded {
+            checks.own.save()
+            exchangeCheckReports()
+        } else if checks.own.run?.isRequested == true {
+            stepCheck()
+        }
+    }
+
+    /// Called once per round of housekeeping.
+    func keepChecks() {
+        guard phase == .running else { return }
+        checks.own.limitTimes(to: checkTime)
+        checks.own.save()
+        exchangeCheckReports()
+        proposeCheckIfDue()
+    }
+
+    // MARK: The other members
+
+    var ownCheckReport: CheckReport { checks.own.report(at: checkTime, now: now) }
+
+    func receive(_ report: CheckReport, from member: MemberID, store: StoreID) {
+        checks.peers.receive(report, from: member, store: store, now: now)
+        if let index = checks.own.run?.index, checks.peers.isRequested(index) { checks.own.noteRequested(index) }
+        publishChecks()
+    }
+
+    private var otherMembers: [Member] { core.configuration?.members.filter { $0.id != core.id } ?? [] }
+
+    private func runsOlderRelease(_ member: MemberID) -> Bool {
+        members[member] != nil && !members.understands(.checks, member)
+    }
+
+    private func exchangeCheckReports() {
+        let others = otherMembers.map(\.id)
+        checks.peers.keep { others.contains($0) && !runsOlderRelease($0) }
+        publishChecks()
+        let isRunning = checks.summary.result == .running
+        for member in others where openLinks.contains(member) && members.understands(.checks, member) {
+            guard checks.peers.beginRequest(to: member, isCheckRunning: isRunning, now: now) else { continue }
+            peers.send(.peerRequest(PeerRequest(id: peerRequests.takeID(), .checkReport)), to: member)
+        }
+    }
+
+    private func copy(of member: Member) -> MemberCopy {
+        let latest = checks.peers.latest(of: member.id, at: now)
+        let obstacle: String? =
+            if runsOlderRelease(member.id) {
+                "it runs an older release"
+            } else if !openLinks.contains(member.id) {
+                "it is not connected"
+            } else if checks.peers.isSilent(member.id, at: now) {
+                "it does not respond"
+            } else {
+                nil
+            }
+        return MemberCopy(
+            name: member.nodeName.isEmpty ? member.address : member.nodeName, store: latest?.store ?? member.store,
+            report: latest?.report, obstacle: obstacle)
+    }
+
+    func publishChecks() {
+        let name = identity.member.nodeName
+        let own = MemberCopy(name: name, store: identity.member.store, report: ownCheckReport, obstacle: nil)
+        let others = otherMembers
+        checks.summarize([own] + others.map(copy), applied: applied, now: now)
+        let isScheduled = options.checkInterval > .zero && !others.contains { runsOlderRelease($0.id) }
+        let delay = checkTime.duration(since: checks.own.record.completedAt) - options.checkInterval
+        let published = CheckStatus(
+            checks.summary, own: own, interval: options.checkInterval, overdue: isScheduled ? max(delay, .zero) : .zero)
+        status.board.update { $0.checks = published }
+    }
+}

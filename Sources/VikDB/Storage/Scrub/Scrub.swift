@@ -1,0 +1,125 @@
+import Synchronization
+import VikPlatform
+import VikWire
+
+/// A file of a running node that is read again in steps, to verify its checksums. Before the first step it is closed.
+protocol FileScrub: Sendable {
+    /// How much there is to read.
+    var bytes: UInt64 { get }
+    /// Whether the store still needs the file. Any other may be removed at any time, or read as zeros.
+    var isLive: Bool { get }
+
+    /// Reads about `bytes` more.
+    ///
+    /// - Returns: whether that was the rest.
+    mutating func read(bytes: Int) throws(StorageError) -> Bool
+    /// Decides what an error means that has occurred in two attempts, while the file was live.
+    func report(_ error: StorageError, to findings: inout ScrubFindings)
+}
+
+extension FileScrub {
+    func report(_ error: StorageError, to findings: inout ScrubFindings) { findings.add(error) }
+}
+
+/// The errors that a scrub has met.
+package struct ScrubFindings: Sendable {
+    package private(set) var damage: [FileDamage] = []
+    /// The first error that says nothing about its file, which therefore was not checked.
+    package private(set) var obstacle: StorageError?
+
+    mutating func add(_ error: StorageError) {
+        // Every file that is read belongs to the store.
+        let missing = error.isNoSuchPath ? FileDamage(path: error.path, offset: nil, reason: "it is missing") : nil
+        if let found = missing ?? FileDamage(error) {
+            // A segment's header is also read with the segment before it.
+            let isKnown = damage.contains { $0.file == found.file }
+            if !isKnown, damage.count < CheckResults.maxDamagedFiles { damage.append(found) }
+        } else if obstacle == nil {
+            obstacle = error
+        }
+    }
+
+    /// Reads a small file, and once more if that fails.
+    mutating func verify(_ read: () throws(StorageError) -> Void) {
+        if (try? read()) != nil { return }
+        do throws(StorageError) {
+            try read()
+        } catch {
+            add(error)
+        }
+    }
+}
+
+/// Reads all files of a running node again, and changes none (invariant 55). Each kind of file is read only as far as
+/// its writer has finished, so concurrent writes never look like damage.
+package struct Scrub: Sendable {
+    package private(set) var findings = ScrubFindings()
+    private let fileSystem: any FileSystem
+    private var remaining: ArraySlice<any FileScrub> = []
+    /// A copy of the first remaining file that has the progress. The original is kept for a second attempt.
+    private var current: (any FileScrub)?
+    private var isSecondAttempt: Bool = false
+    private var totalBytes: UInt64 = 0
+    private var finishedBytes: UInt64 = 0
+
+    package init(fileSystem: any FileSystem) {
+        self.fileSystem = fileSystem.uncached
+    }
+
+    package var isFinished: Bool { remaining.isEmpty }
+    package var progress: Double { totalBytes == 0 ? 0 : Double(finishedBytes) / Double(totalBytes) }
+
+    /// Verifies the hard state, and queues the segments as far as they are durable. Call it on the log lane.
+    package mutating func add(_ log: LogStore, in directory: String) {
+        let fileSystem = fileSystem
+        verifyIdentity(in: directory)
+        findings.verify { () throws(StorageError) in
+            let file = try fileSystem.open(directory + "/" + HardStateFile.fileName, .read)
+            _ = try HardStateFile.newest(of: try HardStateFile.copies(in: file), path: file.path)
+        }
+        for segment in log.segmentScrubs(in: directory, fileSystem) { append(segment) }
+    }
+
+    /// Verifies the manifest, and queues the tables. Call it on the background lane.
+    package mutating func add(_ engine: Engine) {
+        let fileSystem = fileSystem
+        verifyIdentity(in: engine.storage.directory)
+        let metadata = engine.maintenance.withLock { maintenance in
+            findings.verify { () throws(StorageError) in try maintenance.verifyManifest(fileSystem) }
+            return maintenance.version.metadata
+        }
+        for table in metadata.allTables { append(TableScrub(table, of: engine, fileSystem)) }
+    }
+
+    private mutating func verifyIdentity(in directory: String) {
+        findings.verify { [fileSystem] () throws(StorageError) in
+            _ = try StoreIdentity.read(try fileSystem.open(directory + "/" + StoreIdentity.fileName, .read))
+        }
+    }
+
+    private mutating func append(_ file: some FileScrub) {
+        remaining.append(file)
+        totalBytes += file.bytes
+    }
+
+    /// Reads about `bytes` more of one queued file. May block.
+    package mutating func step(bytes: Int) {
+        guard var file = current.take() ?? remaining.first else { return }
+        guard file.isLive else { return finishFile() }
+        do throws(StorageError) {
+            if try file.read(bytes: bytes) { finishFile() } else { current = file }
+        } catch {
+            guard isSecondAttempt else {
+                isSecondAttempt = true
+                return
+            }
+            if file.isLive { file.report(error, to: &findings) }
+            finishFile()
+        }
+    }
+
+    private mutating func finishFile() {
+        finishedBytes += remaining.removeFirst().bytes
+        isSecondAttempt = false
+    }
+}

@@ -1,0 +1,60 @@
+import Synchronization
+import VikPlatform
+
+/// Verifies the checksum of every block of a table. It holds only the file open, so merges can drop the table.
+struct TableScrub: FileScrub {
+    private let table: TableMetadata
+    private let engine: Engine
+    private let fileSystem: any FileSystem
+    private var file: TableFile?
+    private var remainingBlocks: ArraySlice<BlockHandle> = []
+
+    init(_ table: TableMetadata, of engine: Engine, _ fileSystem: any FileSystem) {
+        self.table = table
+        self.engine = engine
+        self.fileSystem = fileSystem
+    }
+
+    private var current: VersionMetadata { engine.published.withLock { $0.state.version.metadata } }
+
+    var bytes: UInt64 { table.fileBytes }
+    var isLive: Bool { current.allTables.contains { $0.number == table.number } }
+
+    mutating func read(bytes: Int) throws(StorageError) -> Bool {
+        let file = if let file { file } else { try open() }
+        var done = 0
+        while done < bytes, let handle = remainingBlocks.popFirst() {
+            _ = try file.storedBlock(handle, .data)
+            done += Int(handle.length)
+        }
+        return remainingBlocks.isEmpty
+    }
+
+    /// Verifies everything but the data blocks, and lists those.
+    private mutating func open() throws(StorageError) -> TableFile {
+        let file = try TableFile(try fileSystem.open(engine.storage.path(table.number), .read), expecting: table)
+        _ = try file.storedBlock(file.footer.filter, .filter)
+        _ = try file.properties(expecting: table)
+        var entry = BlockCursor()
+        entry.open(try file.block(file.footer.index, .index))
+        entry.seekToFirst()
+        while entry.isValid {
+            remainingBlocks.append(try file.dataHandle(entry.value))
+            entry.next()
+        }
+        self.file = file
+        return file
+    }
+
+    /// A damaged history table costs only history, and is dropped as if a read had found it (invariant 33).
+    func report(_ error: StorageError, to findings: inout ScrubFindings) {
+        guard let history = current.history.first(where: { $0.table.number == table.number }) else {
+            return findings.add(error)
+        }
+        if error.isDamage || error.isNoSuchPath {
+            engine.noteDamage(error, to: history)
+        } else {
+            engine.published.withLock { $0.history.readError = error }
+        }
+    }
+}

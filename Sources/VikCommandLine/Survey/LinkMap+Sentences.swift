@@ -22,9 +22,11 @@ extension LinkMap {
     private var outsiderSentences: [String] { outsiders.map { "\($0) is not a member, so it has no links to check." } }
 
     /// The nodes' own warnings. One that several nodes share appears once.
-    package var warnings: [String] {
+    package var warnings: [String] { warnings(except: []) }
+
+    package func warnings(except known: Set<String>) -> [String] {
         let warnings = nodes.flatMap { node in (node.report?.warnings ?? []).map { (key: $0, label: node.label) } }
-        return Self.grouped(warnings).map { "\(Self.list($0.labels)): \($0.key)" }
+        return Self.grouped(warnings.filter { !known.contains($0.key) }).map { "\(Self.list($0.labels)): \($0.key)" }
     }
 
     /// Why a node's links are missing from the map, unless a broken link explains that.

@@ -15,8 +15,9 @@ package enum ClientCommands {
     package static let cluster = CommandGroup(
         name: "Cluster",
         subcommands: [
-            SetupCommands.self, StatusCommand.self, HealthCommand.self, TopCommand.self, MembersCommand.self,
-            AddCommand.self, PromoteCommand.self, RemoveCommand.self, TransferCommand.self, TokenCommands.self,
+            SetupCommands.self, StatusCommand.self, HealthCommand.self, VerifyCommand.self, TopCommand.self,
+            MembersCommand.self, AddCommand.self, PromoteCommand.self, RemoveCommand.self, TransferCommand.self,
+            TokenCommands.self,
         ])
     package static let credentials: [any ParsableCommand.Type] = [SecretCommand.self, CertsCommand.self]
 

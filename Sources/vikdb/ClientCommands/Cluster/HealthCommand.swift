@@ -13,8 +13,9 @@ struct HealthCommand: RemoteCommand {
             The exit status is 0 if all -endpoints are ready, and 4 otherwise. Each is checked once, unless -timeout \
             gives it time to become ready.
 
-            Warnings go to standard error: a certificate that expires within 30 days, and broken links between nodes. \
-            If the cluster checks access tokens, links are shown only with one.
+            Warnings go to standard error: a certificate that expires within 30 days, a failed check of the copies \
+            (see vikdb verify), and broken links between nodes. If the cluster checks access tokens, links and the \
+            warnings of other members are shown only with one.
             """)
 
     @Flag(
@@ -58,6 +59,7 @@ struct HealthCommand: RemoteCommand {
         if checksStop { return try await requireMajorityOfOthers(db, until: deadline) }
         var areAllReady = true
         var surveyable: [APITarget] = []
+        var printed: Set<String> = []
         for (target, node) in try cluster.clientOfEach() {
             let readiness = try await Self.poll(every: Self.readinessInterval, until: deadline) {
                 await Self.readiness(of: node)
@@ -69,25 +71,33 @@ struct HealthCommand: RemoteCommand {
             if readiness.failure != nil { areAllReady = false }
             guard readiness.isFromNode, let health = await Self.health(of: node) else { continue }
             for warning in health.warnings ?? [] { StandardError.warn("health", "\(target): \(warning)") }
+            printed.formUnion(health.warnings ?? [])
             // Without a token, a request for the status would be logged as a denial.
             if let mode = health.tokenMode, mode == "off" || db.hasToken { surveyable.append(target) }
         }
         if requiresLinks {
-            try await requireLinks(db, until: deadline)
+            try await requireLinks(db, until: deadline, printed: printed)
         } else if !surveyable.isEmpty {
             let survey = await ClusterSurvey.take(db, at: surveyable, isBrief: true)
-            for problem in survey.problems { StandardError.warn("health", problem) }
+            for sentence in survey.links.warnings(except: printed) + survey.problems {
+                StandardError.warn("health", sentence)
+            }
         }
         if !areAllReady { throw CommandFailure("", status: ClusterStatus.unavailable) }
     }
 
-    private func requireLinks(_ db: VikClient, until deadline: ContinuousClock.Instant) async throws {
+    /// - Parameter printed: the warnings that the endpoints have reported themselves.
+    private func requireLinks(_ db: VikClient, until deadline: ContinuousClock.Instant, printed: Set<String>)
+        async throws
+    {
         let survey = try await Self.poll(every: Self.linkInterval, until: deadline) {
             await ClusterSurvey.take(db)
         } obstacle: {
             $0.failure?.isDenial == true ? nil : $0.problems.first
         }
-        for sentence in survey.links.notes + survey.problems { StandardError.warn("health", sentence) }
+        for sentence in survey.links.warnings(except: printed) + survey.links.notes + survey.problems {
+            StandardError.warn("health", sentence)
+        }
         guard !survey.problems.isEmpty else { return }
         throw CommandFailure(
             "", status: survey.failure?.isDenial == true ? ClusterStatus.rejected : ClusterStatus.unavailable)
@@ -115,6 +125,8 @@ struct HealthCommand: RemoteCommand {
             $0.links.voterCount >= 3 ? obstacle($0) : nil
         }
         if let failure = survey.failure { throw failure }
+        // A damaged node may not start again.
+        for warning in survey.links.warnings { StandardError.warn("health", warning) }
         if let reason = survey.reports[0].replication ? obstacle(survey) : "this node is standalone" {
             throw CommandFailure(reason, status: ClusterStatus.unavailable)
         }

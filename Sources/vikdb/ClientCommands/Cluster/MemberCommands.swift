@@ -52,8 +52,8 @@ extension VikClient {
     }
 }
 
-/// Help text shared by the commands below, which change the cluster.
-private let accessHelp = """
+/// Help text shared by the commands that only the leader serves.
+let accessHelp: String = """
     You can send this command to any node, which forwards it to the leader. If that node has an -admin-addr, \
     send it there. If not, run it on that node's own machine, or from any machine with an admin token. While access \
     tokens are enforced, it always needs an admin token.

@@ -12,8 +12,8 @@ struct StatusCommand: RemoteCommand {
             LAG is the number of log entries a member is behind. HEARD is the time since the leader last heard from \
             it. Both come from the leader, so they are unknown when there is none.
 
-            Standard error names nodes that cannot reach each other, with the likely cause, and certificates that \
-            expire within 30 days.
+            Standard error names nodes that cannot reach each other, with the likely cause, certificates that \
+            expire within 30 days, and what the last check of the copies has found (see vikdb verify).
 
             The exit status is 4 if there is no leader. With -output json, the command prints the node's response to \
             GET /cluster/status, and succeeds even without a leader.
@@ -37,6 +37,7 @@ struct StatusCommand: RemoteCommand {
             for warning in status.warnings ?? [] { StandardError.warn("status", warning) }
             for problem in survey.problems { StandardError.warn("status", problem) }
             if let history = try? await HistoryCapacity.status(db) { try StandardOutput.write(line: history.text) }
+            try await printCopies(db)
             return try await printArchive(db, isCurrent: isServing)
         }
         var table = TextTable(["MEMBER", "ROLE", "LAG", "HEARD", "API", "REPLICATION"])
@@ -53,6 +54,7 @@ struct StatusCommand: RemoteCommand {
             line: "term \(status.term ?? 0), committed up to \(status.commitIndex ?? 0)\(security)")
         try StandardOutput.write(line: table.text)
         if let history = status.history { try StandardOutput.write(line: history.text) }
+        if !members.isEmpty { try await printCopies(db) }
         try await printArchive(db, isCurrent: isServing)
         if let trouble = status.trouble { StandardError.write(line: "vikdb status: \(LogText.escaped(trouble))") }
         for sentence in survey.links.warnings + survey.problems { StandardError.warn("status", sentence) }
@@ -63,6 +65,13 @@ struct StatusCommand: RemoteCommand {
                 ? "this node knows no leader, but others may: add them to -endpoints" : "the cluster has no leader"
             throw CommandFailure(sentence, status: ClusterStatus.unavailable)
         }
+    }
+
+    /// Prints nothing for a node that predates checks.
+    private func printCopies(_ db: VikClient) async throws {
+        let request = APIRequest(.get, CheckOverview.path)
+        guard let overview = try? await db.withTimeout(.zero).send(request, for: CheckOverview.self) else { return }
+        try StandardOutput.write(line: overview.statusLine)
     }
 
     /// Prints nothing for a node that has no archive, predates archives, or does not know.

@@ -21,6 +21,7 @@ import time
 import traceback
 from functools import partial
 
+import copies
 import history
 import layout
 import leases
@@ -406,6 +407,8 @@ def check(options, page, cluster):
     with Cluster(None, ["-log-level", "warning"]) as other:
         report(page, links.shows_a_broken_link, other, options.images)
         report(page, links.judges_links_as_the_commands_do)
+    with Cluster(None, ["-log-level", "warning"]) as other:
+        report(page, copies.shows_a_finding, other)
 
 
 def report(page, step, *arguments):

@@ -110,6 +110,11 @@ function archiveText({ index, lag_seconds, full_backup_age_seconds }) {
     return `Archived up to version ${whole(index)}${lag}${backup}`;
 }
 
+function copiesText({ summary, age_seconds }) {
+    const age = age_seconds === undefined ? '' : `; last complete check ${duration(age_seconds)} ago`;
+    return `Copies: ${summary}${age}`;
+}
+
 function show(view) {
     const { kind, level, title, problems, works } = diagnose(view);
     byId('verdict').hidden = false;
@@ -130,6 +135,7 @@ function show(view) {
     byId('add-member').hidden = !status.members?.length;
     byId('reach').textContent = status.history ? reachOf(status.history) : '';
     byId('archive').textContent = view.archive ? archiveText(view.archive) : '';
+    byId('copies').textContent = view.copies ? copiesText(view.copies) : '';
     byId('served').textContent = `served by ${status.node_id ?? location.host}`;
     byId('facts').textContent = status.replication
         ? `term ${whole(status.term)}, ${whole(status.commit_index)} entries committed` : '';

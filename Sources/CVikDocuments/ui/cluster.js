@@ -29,7 +29,8 @@ export async function look(previous) {
     const members = await Promise.all(shown.map((member) => ask(member, status)));
     // The request fails while members run an earlier version.
     const { archive } = await json('cluster/archive', { patience }).catch(() => ({}));
-    return { time, status, archive, ...withLeader(members, status) };
+    const copies = await json('cluster/check', { patience }).catch(() => undefined);
+    return { time, status, archive, copies, ...withLeader(members, status) };
 }
 
 /** A member without its live data, for when the serving node is unreachable. */

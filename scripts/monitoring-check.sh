@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Checks deploy/monitoring: the rules, configuration and dashboard are valid, and the rules pass their tests. With three
 # nodes under load and a real Prometheus, every dashboard query must return data and no alert may fire. Scraping must
-# go on once tokens are enforced.
+# go on once tokens are enforced, and damage to a log must fire its alert.
 #
 #     scripts/monitoring-check.sh
 #     VIK_PROGRAMS=/usr/local/bin scripts/monitoring-check.sh      # use vikdb and vikbench from that folder
@@ -233,3 +233,16 @@ print(f"{queries} queries, {len(rules)} rules, {len(failures)} failures")
 if failures:
     sys.exit("\n".join(failures))
 END
+
+echo "== the alert for damage"
+printf damage | dd of="$work/node0/wal/00000001.log" bs=1 seek=1000 conv=notrunc status=none
+if "$programs/vikdb" verify -token-file "$work/admin.token"; then exit 1; fi
+deadline=$((SECONDS + start_seconds))
+readonly alert='count(ALERTS{alertname="VikDBFilesDamaged",alertstate="firing"})'
+until [[ $(promtool query instant "http://$prometheus" "$alert") == *"=> 1 @"* ]]; do
+    if [ "$SECONDS" -ge "$deadline" ]; then
+        echo "VikDBFilesDamaged does not fire" >&2
+        exit 1
+    fi
+    sleep 0.5
+done

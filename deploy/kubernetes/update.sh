@@ -32,6 +32,18 @@ check_links() {
         esac' sh "$replicas" </dev/null >/dev/null
 }
 
+# A damaged node may not start again, and replacing a pod may destroy the only good copy of some data.
+stop_at_findings() {
+    local pod findings
+    for pod in $(kube get pods -l "$label" -o jsonpath='{.items[*].metadata.name}'); do
+        findings=$(kube exec "$pod" --container vikdb -- vikdb health </dev/null 2>&1 | grep 'check failed:' || true)
+        if [ -n "$findings" ]; then
+            printf 'Stopping the update, because of %s:\n%s\n' "$pod" "$findings" >&2
+            exit 1
+        fi
+    done
+}
+
 reported=
 report() {
     [ "$1" = "$reported" ] || echo "$1"
@@ -60,6 +72,7 @@ while true; do
                 progress="Waiting to replace $pod: $problem"
                 break
             fi
+            if [ "$ready" = True ]; then stop_at_findings; fi
             if refusal=$(evict "$pod" 2>&1); then
                 progress="Replacing $pod"
                 break

@@ -598,3 +598,39 @@ tests:
         exp_samples:
           - labels: ALERTS{alertname="VikDBArchiveBehind",alertstate="firing",severity="warning",cluster="main"}
             value: 1
+
+  - name: a check finds damage and a difference
+    interval: 1m
+    input_series:
+      - series: vikdb_check_damaged_files{cluster="main",instance="a"}
+        values: 0x5 1x5
+      - series: vikdb_check_differing_members{cluster="main",instance="a"}
+        values: 0x5 2x5
+      - series: vikdb_check_differing_members{cluster="main",instance="b"}
+        values: 0x5 1x5
+    promql_expr_test:
+      - expr: ALERTS
+        eval_time: 5m
+        exp_samples: []
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 7m
+        exp_samples:
+          - labels: >-
+              ALERTS{alertname="VikDBFilesDamaged",alertstate="firing",severity="page",cluster="main",instance="a"}
+            value: 1
+          - labels: ALERTS{alertname="VikDBCopiesDiffer",alertstate="firing",severity="page",cluster="main"}
+            value: 1
+
+  - name: checks never complete, unlike the first one after a long upgrade
+    interval: 5m
+    input_series:
+      - series: vikdb_check_overdue_seconds{cluster="main",instance="a"}
+        values: 200000+300x160
+      - series: vikdb_check_overdue_seconds{cluster="main",instance="b"}
+        values: 900000+300x24 0x135
+    promql_expr_test:
+      - expr: group without (alertstate, cluster) (count_over_time(ALERTS{alertstate="firing"}[13h]))
+        eval_time: 13h
+        exp_samples:
+          - labels: '{alertname="VikDBCheckOverdue",severity="warning",instance="a"}'
+            value: 1

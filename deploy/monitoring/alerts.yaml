@@ -234,6 +234,42 @@ groups:
             that lost data or was rolled back, or for two processes with copies of one store.
           runbook: 'docs/runbook.md, "Members and leadership"'
 
+      - alert: VikDBFilesDamaged
+        expr: vikdb_check_damaged_files > 0
+        labels:
+          severity: page
+        annotations:
+          summary: "{{ $labels.instance }} has damaged files, and may not start again"
+          description: >-
+            Do not restart any node yet. Run vikdb verify, take a backup from an intact node, and then replace the
+            damaged stores one at a time.
+          runbook: 'docs/backup-and-recovery.md, "Damaged stores"'
+
+      # A node that has just restarted does not know of a difference yet.
+      - alert: VikDBCopiesDiffer
+        expr: max by (cluster) (vikdb_check_differing_members) > 0
+        labels:
+          severity: page
+        annotations:
+          summary: "The members of cluster {{ $labels.cluster }} hold different data"
+          description: >-
+            Reads may differ between nodes, and a lock may have two holders. Wipe nothing: the majority need not be
+            right. vikdb status shows which nodes agree.
+          runbook: 'docs/backup-and-recovery.md, "Copies that differ"'
+
+      # The delay lets the check finish that begins when an upgrade ends, or when checks are turned on.
+      - alert: VikDBCheckOverdue
+        expr: vikdb_check_overdue_seconds > 2 * 86400
+        for: 12h
+        labels:
+          severity: warning
+        annotations:
+          summary: "A check of {{ $labels.instance }} has been overdue for {{ $value | humanizeDuration }}"
+          description: >-
+            Damage would go unnoticed. Run vikdb verify, which says why a node is not checked, and make sure that all
+            nodes have the same -check-every.
+          runbook: 'docs/operations.md, "Checking the copies"'
+
       - alert: VikDBSnapshotsRepeated
         expr: increase(vikdb_snapshots_repeated_total[1h]) > 0
         labels:

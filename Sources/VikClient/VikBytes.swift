@@ -16,6 +16,12 @@ public struct VikBytes: Hashable, Sendable, ExpressibleByStringInterpolation, Cu
     public init(_ bytes: some Sequence<UInt8>) { data = Data(bytes) }
     public init(stringLiteral text: String) { self.init(text.utf8) }
 
+    /// Hashes all bytes. `Data` hashes only the first 80, which keys in one deep folder share.
+    public func hash(into hasher: inout Hasher) {
+        hasher.combine(data.count)
+        data.withUnsafeBytes { hasher.combine(bytes: $0) }
+    }
+
     /// Nil if the bytes are not valid UTF-8.
     public var string: String? { String(validating: data, as: UTF8.self) }
 

@@ -70,6 +70,12 @@ package struct APIResponse: Sendable {
     /// Empty if the caller reads the body piece by piece.
     package var body = ByteBuffer()
 
+    package init(status: Int, headers: HTTPHeaders, body: ByteBuffer = ByteBuffer()) {
+        self.status = status
+        self.headers = headers
+        self.body = body
+    }
+
     /// Nil for a success, and for an error that did not come from a node.
     package var rejection: Rejection? { status == 200 ? nil : body.decoded() }
 

@@ -5,9 +5,8 @@ import NIOHTTP1
 /// Sends one request at a time to whichever node of a cluster can serve it. Copies share a connection, so only one copy
 /// may be in use.
 ///
-/// It follows redirects, and moves to the next endpoint when a node is silent or busy. A write that must not be applied
-/// twice gets an idempotency key, so it can be retried until its outcome is known. Without a key, a write is retried
-/// only if the node says that it was not applied, or under the rule of ``RoutedRequest``.
+/// It follows redirects, and moves to the next endpoint when a node is silent or busy. A ``RequestCall`` decides what
+/// may be retried, and what the caller is told.
 struct RequestRouter: Sendable {
     /// What a client has learned about where to send requests.
     struct Route: Equatable {
@@ -62,47 +61,6 @@ struct RequestRouter: Sendable {
     private var clusterHasIdempotencyKeys: Bool?
     private var keylessUntil = Instant.now
 
-    /// The state of the request in progress.
-    private struct Call {
-        /// Nil: none is sent.
-        var idempotencyKey: String?
-        /// Nil if attempts may run beyond the timeout.
-        let deadline: Instant?
-        /// How long a node may be silent if the request can be retried elsewhere.
-        var silence: Duration
-        /// Whether an earlier attempt may have been applied.
-        var isLost = false
-        /// How long a node may be silent if the request cannot be retried elsewhere.
-        var remaining = Duration.zero
-        /// Whether this attempt may use all of `remaining`, even if the request could be retried elsewhere.
-        var isLast = false
-        /// Whether more time has passed than an election takes.
-        var isLate = false
-        /// Whether a node has got the request, and has then been silent for as long as it may.
-        var hasMetSilence: Bool = false
-        /// False while the call looks behind its endpoints for a node that a redirect has failed to reach.
-        var followsRedirects: Bool = true
-
-        var isStrict: Bool { deadline != nil }
-        var isOver: Bool {
-            if Task.isCancelled { return true }
-            guard let deadline else { return false }
-            return deadline <= .now
-        }
-
-        func limit(_ silence: Duration) -> WaitLimit { WaitLimit(silence: silence, deadline: deadline) }
-    }
-
-    private enum Attempt {
-        case responded(APIResponse)
-        /// The same request may succeed in a moment, or elsewhere.
-        case busy(APIResponse)
-        /// Nothing was sent, or the request can safely be retried.
-        case failed(String)
-        /// The same, after a redirect.
-        case misdirected(String)
-    }
-
     /// - Parameter endpoints: at least one, in the order in which to try them.
     init(_ endpoints: [APITarget], _ dialer: Dialer) {
         self.endpoints = endpoints
@@ -137,90 +95,55 @@ struct RequestRouter: Sendable {
         whenPausing: (VikError) -> Void = { _ in }
     ) async throws(VikError) -> APIResponse {
         let start = Instant.now
-        var call = Call(
-            idempotencyKey: request.idempotencyKey, deadline: isStrict ? deadline : nil,
-            silence: isStrict ? firstAttempt(within: deadline - start) : maxAttempt)
         if let end = route.forwardsUntil, end <= start {
             route = Route(position: route.position, turn: route.turn, forwards: false)
         }
-        let mayChooseKey = choosesIdempotencyKeys && start >= keylessUntil
-        if call.idempotencyKey == nil, request.isRoutedByClient, mayChooseKey {
-            call.idempotencyKey = Self.randomIdempotencyKey()
-        }
-        var schedule = RetrySchedule(
-            endpointCount: endpoints.count, first: route.position, deadline: deadline, triesEveryEndpoint: !isStrict)
-        // A node's own explanation is more useful than the news that another node is down.
-        var busy: APIResponse?
-        var gone: APIResponse?
-        var reason = "timed out before the request was sent"
+        let choosesKey = choosesIdempotencyKeys && start >= keylessUntil && request.isRoutedByClient
+        var call = RequestCall(
+            request, spareKey: choosesKey ? Self.randomIdempotencyKey() : nil, endpointCount: endpoints.count,
+            first: route.position, during: start...max(start, deadline), isStrict: isStrict,
+            silence: isStrict ? firstAttempt(within: deadline - start) : maxAttempt, maxAttempt: maxAttempt)
         let tokenDeadline = isStrict ? deadline : max(deadline, start + maxAttempt)
         var token = try await dialer.token?.obtain(until: tokenDeadline, on: dialer.group.any())
-        attempts: while !call.isOver {
-            let now = Instant.now
-            call.remaining = max(deadline - now, maxAttempt)
-            // A single endpoint may be a proxy with a frozen node. A write finds that out by its probe.
-            let mayTryAnotherNode = endpoints.count == 1 && !call.hasMetSilence && request.isPatient && !request.isWrite
-            call.isLast = schedule.hasTriedOthers && !isStrict && !mayTryAnotherNode
-            let timeForElection = min((deadline - start) / 2, maxAttempt)
-            call.isLate = schedule.hasTriedOthers && now - start >= timeForElection
-            var isOverloaded = false
-            let outcome = try await attempt(request, &call)
-            switch outcome {
-            case .responded(let response) where response.status == 410 && request.readsHistory: gone = response
-            case .responded(let response):
+        while !call.isOver {
+            call.beginAttempt(at: .now)
+            let outcome = try await attempt(&call)
+            if case .responded(let response) = outcome {
                 if response.isDenial, let rejected = token.take(), let shared = dialer.token {
                     let isReplaced = await shared.replace(
                         rejected: rejected, until: tokenDeadline, on: dialer.group.any())
                     if isReplaced { continue }
                 }
                 if response.status >= 500, isStrict { moveOn() }
-                guard !call.isLost || response.settlesEarlierAttempts(of: request) else {
-                    throw .lost("a retry was rejected with status \(response.status)")
-                }
-                return response
-            case .busy(let response):
-                if !request.isPatient { return response }
-                busy = response
-                isOverloaded = response.status == 429
-                if request.isWrite, response.leavesOutcomeOpen { call.isLost = true }
-                reason = "\(endpoint) cannot serve it yet"
-            case .failed(let why), .misdirected(let why):
-                // An attempt that the deadline cut short says less than the one before it.
-                if schedule.failures == 0 || !call.isOver { reason = why }
             }
-            if !Task.isCancelled {
-                dialer.logger?.debug("request failed", metadata: ["endpoint": "\(endpoint)", "reason": "\(reason)"])
-            }
-            let attemptTime = Instant.now - now
-            // The request itself may be slow, wherever it goes, so the next node gets longer.
-            if isStrict, attemptTime >= call.silence { call.silence *= 2 }
-            if attemptTime >= Self.suspiciousSilence { dialer.resolver.prefetch(endpoints.map(\.host)) }
-            if Task.isCancelled, attemptTime < Self.suspiciousSilence { break }
-            let isMisdirectedRead = if case .misdirected = outcome { !request.isWrite } else { false }
-            let needsAnotherNode = isMisdirectedRead || (gone != nil && request.searchesBalancer)
-            let redials = needsAnotherNode && schedule.redial(at: .now)
-            call.followsRedirects = !(redials && isMisdirectedRead)
-            if redials {
-                moveOn()
-                continue
-            }
-            let step = schedule.fail(at: .now, isTemporary: request.isPatient)
-            route.position = schedule.position
-            // New connections would only add to an overload.
-            if !isOverloaded { route.turn += 1 }
-            route.shortcut = nil
-            if gone != nil, schedule.hasTriedAll { break }
-            switch step {
-            case .retry: break
-            case .giveUp: break attempts
-            case .pause(let duration):
-                whenPausing(unavailable(reason))
+            if let response = try call.accept(outcome, from: "\(endpoint)", isCutShort: call.isOver) { return response }
+            let step = leave(after: outcome, &call)
+            if step == .giveUp { break }
+            if case .pause(let duration) = step {
+                whenPausing(unavailable(call.reason))
                 await dialer.pause(duration, notBeyond: deadline)
             }
         }
-        if call.isLost { throw .lost(reason) }
-        guard let response = gone ?? busy else { throw unavailable(reason) }
+        guard let response = try call.giveUp() else { throw unavailable(call.reason) }
         return response
+    }
+
+    /// Changes the route after a failed attempt.
+    private mutating func leave(after outcome: RequestCall.Outcome, _ call: inout RequestCall) -> RetrySchedule.Step {
+        if !Task.isCancelled {
+            dialer.logger?.debug("request failed", metadata: ["endpoint": "\(endpoint)", "reason": "\(call.reason)"])
+        }
+        let wasSilent = .now - call.attemptStart >= Self.suspiciousSilence
+        if wasSilent { dialer.resolver.prefetch(endpoints.map(\.host)) }
+        if Task.isCancelled, !wasSilent { return .giveUp }
+        guard case .moveOn(let step, let keepsConnection) = call.step(after: outcome, at: .now) else {
+            moveOn()
+            return .retry
+        }
+        route.position = call.position
+        if !keepsConnection { route.turn += 1 }
+        route.shortcut = nil
+        return step
     }
 
     /// 128 random bits, so that no two clients choose the same.
@@ -239,51 +162,43 @@ struct RequestRouter: Sendable {
     }
 
     /// Tries the current endpoint and the nodes that it redirects to.
-    private mutating func attempt(_ request: APIRequest, _ call: inout Call) async throws(VikError) -> Attempt {
-        let routed = RoutedRequest(request, forwarded: route.forwards)
+    private mutating func attempt(_ call: inout RequestCall) async throws(VikError) -> RequestCall.Outcome {
         if let shortcut = route.shortcut {
-            let outcome = try await follow(routed, from: shortcut, &call)
+            let outcome = try await follow(from: shortcut, &call)
             switch outcome {
             case .responded, .busy: return outcome
             case _ where call.isOver: return outcome
             case .failed, .misdirected: route.shortcut = nil
             }
         }
-        let outcome = try await follow(routed, from: endpoint, &call)
+        let outcome = try await follow(from: endpoint, &call)
         guard case .misdirected = outcome, !call.isOver else { return outcome }
-        guard request.isRoutedByClient, !route.forwards else { return outcome }
-        // During an election a redirect may point to the dead leader. A forwarded write cannot be retried after
-        // silence, so writes that otherwise could be wait for the election before they fall back to forwarding.
-        if request.mayRepeat, !call.isLate { return outcome }
+        guard call.request.isRoutedByClient, !route.forwards, call.fallsBackToForwarding else { return outcome }
         route.forwards = true
         if call.isStrict { route.forwardsUntil = .now + Self.fallbackTime }
-        return try await follow(RoutedRequest(request, forwarded: true), from: endpoint, &call)
+        return try await follow(from: endpoint, &call)
     }
 
     private mutating func follow(
-        _ routed: RoutedRequest, from first: APITarget, _ call: inout Call
-    ) async throws(VikError) -> Attempt {
+        from first: APITarget, _ call: inout RequestCall
+    ) async throws(VikError) -> RequestCall.Outcome {
         var target = first
-        let canForward = routed.request.isRoutedByClient && !route.forwards
+        let canForward = call.request.isRoutedByClient && !route.forwards
         for _ in 0...Self.maxRedirects {
+            let transmission: RequestCall.Transmission
             let response: APIResponse
-            switch try await exchange(routed, with: target, &call) {
-            case .success(let received): response = received
+            switch try await exchange(with: target, &call) {
+            case .success(let exchanged): (transmission, response) = exchanged
             case .failure(let error): return target == first ? .failed("\(error)") : .misdirected("\(error)")
             }
             guard let next = response.redirection else {
-                let code = response.rejection?.code
-                if canForward, code == "leader_unreachable" {
+                if canForward, response.rejection?.code == "leader_unreachable" {
                     return .misdirected("\(target) cannot redirect to the leader")
                 }
-                if target != first, routed.request.isWrite { route.shortcut = target }
-                if code == "too_many_idempotency_keys", routed.request.idempotencyKey == nil, !call.isLost {
-                    call.idempotencyKey = nil
-                    keylessUntil = .now + Self.fallbackTime
-                    return .busy(response)
-                }
-                let hasKey = idempotencyKey(routed, call) != nil
-                return routed.maySucceedLater(response, hasKey: hasKey) ? .busy(response) : .responded(response)
+                if target != first, call.request.isWrite { route.shortcut = target }
+                guard call.dropKey(after: response) else { return call.outcome(of: transmission, response) }
+                keylessUntil = .now + Self.fallbackTime
+                return .busy(response)
             }
             guard call.followsRedirects else { return .misdirected("\(target) redirects to \(next), which has failed") }
             guard next.isSecure == target.isSecure else {
@@ -303,46 +218,27 @@ struct RequestRouter: Sendable {
 
     /// - Returns: a failure if the request can safely be retried.
     private mutating func exchange(
-        _ routed: RoutedRequest, with target: APITarget, _ call: inout Call
-    ) async throws(VikError) -> Result<APIResponse, ConnectionError> {
-        var request = routed.request
+        with target: APITarget, _ call: inout RequestCall
+    ) async throws(VikError) -> Result<(RequestCall.Transmission, APIResponse), ConnectionError> {
         let connection: NodeConnection
         do throws(ConnectionError) {
-            connection = try await connect(to: target, probes: request.isWrite, call)
+            connection = try await connect(to: target, probes: call.request.isWrite, call)
         } catch {
             return .failure(error)
         }
-        let key = idempotencyKey(routed, call)
-        guard request.idempotencyKey == nil || key != nil else {
-            throw VikError(.unavailable, "not every member of the cluster supports idempotency keys yet")
-        }
-        if let key { request.fields.append((name: "Idempotency-Key", value: key)) }
-        let canRetry = routed.mayRepeat || key != nil
-        let canMoveOn = canRetry && !call.isLast
-        let silence = canMoveOn ? call.silence + request.pollTime : call.remaining
+        let transmission = try call.transmission(
+            forwarded: route.forwards, clusterHasKeys: clusterHasIdempotencyKeys == true)
         let sent = Instant.now
         do throws(ConnectionError) {
-            let response = try await connection.exchange(request, call.limit(silence))
+            let response = try await connection.exchange(transmission.request, call.limit(transmission.silence))
             lastResponse = .now
             if !response.endsConnection { self.connection = connection }
-            return .success(response)
+            return .success((transmission, response))
         } catch {
-            guard canRetry else {
-                moveOn()
-                throw .lost("\(error)")
-            }
-            if request.isWrite { call.isLost = true }
-            if .now - sent >= silence { call.hasMetSilence = true }
+            if !transmission.canRetry { moveOn() }
+            try call.noteLoss(of: transmission, after: .now - sent, "\(error)")
             return .failure(error)
         }
-    }
-
-    /// Nil if the request needs none, or the cluster would not honor it.
-    private func idempotencyKey(_ routed: RoutedRequest, _ call: Call) -> String? {
-        guard clusterHasIdempotencyKeys == true, routed.request.isRoutedByClient else { return nil }
-        let isChosenByCaller = routed.request.idempotencyKey != nil
-        guard isChosenByCaller || !routed.mayRepeat else { return nil }
-        return call.idempotencyKey
     }
 
     /// Takes the idle connection, or opens one.
@@ -350,7 +246,7 @@ struct RequestRouter: Sendable {
     /// - Parameter probes: whether the node must have responded very recently. A write sent to a hung node may take
     ///   effect later, so its outcome would be unknown.
     private mutating func connect(
-        to target: APITarget, probes: Bool, _ call: Call
+        to target: APITarget, probes: Bool, _ call: RequestCall
     ) async throws(ConnectionError) -> NodeConnection {
         let connection: NodeConnection
         // Behind a load balancer, a connection from before another's failure may lead to the same node.
@@ -375,8 +271,6 @@ struct RequestRouter: Sendable {
     }
 }
 
-extension VikError {
-    fileprivate static func lost(_ reason: String) -> VikError {
-        VikError(.unavailable, "\(reason); the write may have taken effect, or may still do so", outcome: .unknown)
-    }
+extension RequestCall {
+    fileprivate var isOver: Bool { Task.isCancelled || hasTimedOut(at: .now) }
 }

@@ -1,0 +1,208 @@
+import NIOHTTP1
+
+/// The attempts at one request: what each sends, whether another follows, and what the caller is told. It has no clock
+/// or connection; ``RequestRouter`` carries it out.
+///
+/// A write that may have arrived is never reported as not applied. It is sent again only with the same idempotency key,
+/// or under the rule of ``RoutedRequest``.
+package struct RequestCall: Sendable {
+    /// The request as it is sent to one node.
+    package struct Transmission: Sendable {
+        package let request: APIRequest
+        /// How long the node may be silent.
+        let silence: Duration
+        fileprivate let routed: RoutedRequest
+        fileprivate let hasKey: Bool
+
+        var canRetry: Bool { routed.mayRepeat || hasKey }
+    }
+
+    /// How an attempt at one endpoint, with its redirects, has ended.
+    package enum Outcome: Sendable {
+        case responded(APIResponse)
+        /// The same request may succeed in a moment, or elsewhere.
+        case busy(APIResponse)
+        /// Nothing was sent, or the request can safely be retried.
+        case failed(String)
+        /// The same, after a redirect.
+        case misdirected(String)
+    }
+
+    /// What follows a failed attempt.
+    package enum Step: Equatable, Sendable {
+        /// Only another node can serve the request, and a new connection may reach one behind the same endpoint.
+        case redial
+        /// Go to ``RequestCall/position``. In an overload, new connections would only add to it.
+        case moveOn(RetrySchedule.Step, keepsConnection: Bool)
+    }
+
+    package let request: APIRequest
+    /// If false, every endpoint gets a full attempt even after the deadline.
+    let isStrict: Bool
+    /// How long a node may be silent if the request can be retried elsewhere.
+    private(set) var silence: Duration
+    /// False while the call looks behind its endpoints for a node that a redirect has failed to reach.
+    private(set) var followsRedirects: Bool = true
+    /// Why the last attempt failed.
+    private(set) var reason: String = "timed out before the request was sent"
+    private(set) var attemptStart: ContinuousClock.Instant
+
+    private let start: ContinuousClock.Instant
+    private let deadline: ContinuousClock.Instant
+    private let maxAttempt: Duration
+    private let hasSingleEndpoint: Bool
+    private var schedule: RetrySchedule
+    private var idempotencyKey: String?
+    /// Whether an earlier attempt may have been applied.
+    private var mayBeApplied: Bool = false
+    /// Whether a node has got the request, and has then been silent for as long as it may.
+    private var hasMetSilence: Bool = false
+    /// A node's own explanation is more useful than the news that another node is down.
+    private var busy: APIResponse?
+    private var gone: APIResponse?
+
+    /// - Parameters:
+    ///   - spareKey: the idempotency key to use if the request has none; nil to do without.
+    ///   - silence: how long the first node may be silent. Later ones get at most `maxAttempt` beyond the deadline.
+    package init(
+        _ request: APIRequest, spareKey: String?, endpointCount: Int, first: Int,
+        during time: ClosedRange<ContinuousClock.Instant>, isStrict: Bool, silence: Duration, maxAttempt: Duration
+    ) {
+        self.request = request
+        self.isStrict = isStrict
+        self.silence = silence
+        self.maxAttempt = maxAttempt
+        idempotencyKey = request.idempotencyKey ?? spareKey
+        start = time.lowerBound
+        attemptStart = start
+        deadline = time.upperBound
+        hasSingleEndpoint = endpointCount == 1
+        schedule = RetrySchedule(
+            endpointCount: endpointCount, first: first, deadline: deadline, triesEveryEndpoint: !isStrict)
+    }
+
+    /// The endpoint of the next attempt.
+    var position: Int { schedule.position }
+
+    func hasTimedOut(at now: ContinuousClock.Instant) -> Bool { isStrict && deadline <= now }
+
+    func limit(_ silence: Duration) -> WaitLimit { WaitLimit(silence: silence, deadline: isStrict ? deadline : nil) }
+
+    // MARK: One attempt
+
+    package mutating func beginAttempt(at now: ContinuousClock.Instant) { attemptStart = now }
+
+    /// Whether a follower should forward the write, now that its redirect has failed.
+    ///
+    /// During an election a redirect may point to the dead leader. A forwarded write cannot be retried after silence,
+    /// so writes that otherwise could be wait for the election first.
+    var fallsBackToForwarding: Bool {
+        guard request.mayRepeat else { return true }
+        let timeForElection = min((deadline - start) / 2, maxAttempt)
+        return schedule.hasTriedOthers && attemptStart - start >= timeForElection
+    }
+
+    /// Whether this attempt may use all the remaining time, even if the request could be retried elsewhere.
+    private var isLastAttempt: Bool {
+        // A single endpoint may be a proxy with a frozen node. A write finds that out by its probe.
+        let mayTryAnotherNode = hasSingleEndpoint && !hasMetSilence && request.isPatient && !request.isWrite
+        return schedule.hasTriedOthers && !isStrict && !mayTryAnotherNode
+    }
+
+    /// - Parameter clusterHasKeys: whether the cluster is known to honor idempotency keys.
+    /// - Throws: if the caller's idempotency key would be ignored.
+    package func transmission(forwarded: Bool, clusterHasKeys: Bool) throws(VikError) -> Transmission {
+        let routed = RoutedRequest(request, forwarded: forwarded)
+        let needsKey = request.idempotencyKey != nil || !routed.mayRepeat
+        let key = clusterHasKeys && request.isRoutedByClient && needsKey ? idempotencyKey : nil
+        guard request.idempotencyKey == nil || key != nil else {
+            let reason = "not every member of the cluster supports idempotency keys yet"
+            throw mayBeApplied ? .lost(reason) : VikError(.unavailable, reason)
+        }
+        var sent = routed.request
+        if let key { sent.fields.append((name: "Idempotency-Key", value: key)) }
+        let canMoveOn = (routed.mayRepeat || key != nil) && !isLastAttempt
+        let patience = canMoveOn ? silence + request.pollTime : max(deadline - attemptStart, maxAttempt)
+        return Transmission(request: sent, silence: patience, routed: routed, hasKey: key != nil)
+    }
+
+    /// Records that the request was sent, but got no response.
+    ///
+    /// - Throws: if it cannot be sent again.
+    package mutating func noteLoss(of transmission: Transmission, after waited: Duration, _ reason: String)
+        throws(VikError)
+    {
+        guard transmission.canRetry else { throw .lost(reason) }
+        if request.isWrite { mayBeApplied = true }
+        if waited >= transmission.silence { hasMetSilence = true }
+    }
+
+    /// Continues without the client's own idempotency key, if the cluster has no room for it and nothing depends on it.
+    ///
+    /// - Returns: whether it does.
+    package mutating func dropKey(after response: APIResponse) -> Bool {
+        let isRejected = response.rejection?.code == "too_many_idempotency_keys"
+        guard isRejected, request.idempotencyKey == nil, !mayBeApplied else { return false }
+        idempotencyKey = nil
+        return true
+    }
+
+    package func outcome(of transmission: Transmission, _ response: APIResponse) -> Outcome {
+        transmission.routed.maySucceedLater(response, hasKey: transmission.hasKey)
+            ? .busy(response) : .responded(response)
+    }
+
+    // MARK: Between attempts
+
+    /// - Parameter isCutShort: whether the deadline or a cancellation has ended the attempt.
+    /// - Returns: the final response; nil if the attempt has failed.
+    package mutating func accept(_ outcome: Outcome, from endpoint: @autoclosure () -> String, isCutShort: Bool)
+        throws(VikError) -> APIResponse?
+    {
+        switch outcome {
+        case .responded(let response) where response.status == 410 && request.readsHistory: gone = response
+        case .responded(let response):
+            guard !mayBeApplied || response.settlesEarlierAttempts(of: request) else {
+                throw .lost("a retry was rejected with status \(response.status)")
+            }
+            return response
+        case .busy(let response):
+            if !request.isPatient, !mayBeApplied { return response }
+            busy = response
+            if request.isWrite, response.leavesOutcomeOpen { mayBeApplied = true }
+            reason = "\(endpoint()) cannot serve it yet"
+        case .failed(let why), .misdirected(let why):
+            // An attempt that was cut short says less than the one before it.
+            if schedule.failures == 0 || !isCutShort { reason = why }
+        }
+        return nil
+    }
+
+    package mutating func step(after outcome: Outcome, at now: ContinuousClock.Instant) -> Step {
+        // The request itself may be slow, wherever it goes, so the next node gets longer.
+        if isStrict, now - attemptStart >= silence { silence *= 2 }
+        let isMisdirectedRead = if case .misdirected = outcome { !request.isWrite } else { false }
+        let needsAnotherNode = isMisdirectedRead || (gone != nil && request.searchesBalancer)
+        let redials = needsAnotherNode && schedule.redial(at: now)
+        followsRedirects = !(redials && isMisdirectedRead)
+        if redials { return .redial }
+        let step = schedule.fail(at: now, isTemporary: request.isPatient)
+        let isOverloaded = if case .busy(let response) = outcome { response.status == 429 } else { false }
+        let isGoneEverywhere = gone != nil && schedule.hasTriedAll
+        return .moveOn(isGoneEverywhere ? .giveUp : step, keepsConnection: isOverloaded)
+    }
+
+    /// Ends the call without a final response.
+    ///
+    /// - Returns: the most useful rejection; nil if no node has responded.
+    package func giveUp() throws(VikError) -> APIResponse? {
+        if mayBeApplied { throw .lost(reason) }
+        return gone ?? busy
+    }
+}
+
+extension VikError {
+    fileprivate static func lost(_ reason: String) -> VikError {
+        VikError(.unavailable, "\(reason); the write may have taken effect, or may still do so", outcome: .unknown)
+    }
+}

@@ -16,6 +16,7 @@ extension VikClient {
         public var allowsUpdates = false
         /// Called at most once, with the lock's key, if another client holds it. The value names the holder.
         public var whenHeld: (@Sendable (Entry) -> Void)?
+        var whenLost: LeaseKeeper.LossHandler?
 
         public init(ttl: Duration = .seconds(30), wait: Duration? = nil) {
             self.ttl = ttl
@@ -81,7 +82,9 @@ extension VikClient {
                 }
                 let keeper = try await LeaseKeeper(client, ttl: options.ttl)
                 facts.markReached()
-                return try await keeper.hold(orThrow: .lockLost) { try await attempt.run(body, keeper) }
+                return try await keeper.hold(orThrow: .lockLost, onLoss: options.whenLost) {
+                    try await attempt.run(body, keeper)
+                }
             } catch let error as VikError where !attempt.hasStarted {
                 // An outage while waiting may cost the lease, but does not end the wait.
                 let hasLostLease = [.lockLost, .leaseNotFound].contains(error.code)
@@ -109,7 +112,8 @@ extension LockAttempt {
         start()
         let end = Instant.now + options.minimumHold
         let lock = VikClient.Lock(fence: fence, keeper: keeper)
-        let value = try await keeper.supervise({ try await body(lock) }, orThrow: .lockLost) { [self] in
+        let work: @Sendable () async throws -> Value = { try await body(lock) }
+        let value = try await keeper.supervise(work, orThrow: .lockLost, onLoss: options.whenLost) { [self] in
             await waitForLoss(of: fence, keeper.lease)
         }.get()
         guard .now < end else { return value }

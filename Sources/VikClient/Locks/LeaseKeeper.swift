@@ -4,8 +4,8 @@ import Synchronization
 
 /// Grants one lease, has it renewed while a body runs, and revokes it. Thread-safe.
 final class LeaseKeeper: Sendable {
-    /// The least time to try to revoke the lease, which otherwise expires. Enough to get past a hung node.
-    private static let minRevocationTime = Duration.seconds(3)
+    /// Gets the reason for a loss as soon as it is known, on the client's event loop.
+    typealias LossHandler = @Sendable (String) -> Void
 
     let lease: VikClient.Lease
     private let timeout: Duration
@@ -46,12 +46,12 @@ final class LeaseKeeper: Sendable {
 
     /// Renews the lease while `body` runs, and then revokes it.
     func hold<Value: Sendable>(
-        orThrow code: VikError.Code, _ body: @escaping @Sendable () async throws -> Value
+        orThrow code: VikError.Code, onLoss: LossHandler? = nil, _ body: @escaping @Sendable () async throws -> Value
     ) async throws -> Value {
-        let result = await supervise(body, orThrow: code) { await self.renewUntilLost() }
-        // After a failure the cluster may be down, and the caller has waited long enough.
-        let isPatient = (try? result.get()) != nil && !Task.isCancelled
-        let time = max(Self.minRevocationTime, isPatient ? min(timeout, expiry - .now) : .zero)
+        let result = await supervise(body, orThrow: code, onLoss: onLoss) { await self.renewUntilLost() }
+        // After a failure the cluster may be down, and the caller has waited long enough. A shutdown has little time.
+        let isPatient = (try? result.get()) != nil && !Task.isCancelled && !GracefulShutdown.isRequested
+        let time = max(pool.facts.revocationTime, isPatient ? min(timeout, expiry - .now) : .zero)
         guard !isAbandoned.load(ordering: .relaxed) else { return try result.get() }
         // A lease that could not be renewed has been reported already, and is about to expire.
         let deservesWarning = isFresh
@@ -75,10 +75,11 @@ final class LeaseKeeper: Sendable {
             return false
         }
         defer { pool.releases.leave() }
-        let timeouts = AttemptTimeouts(isStrict: true, maxAttempt: Self.minRevocationTime / 4)
+        let timeouts = AttemptTimeouts(isStrict: true, maxAttempt: ClusterFacts.fullRevocationTime / 4)
         let status = try? await pool.send(.revoke(lease), in: .releases, until: deadline, timeouts).status
+        if status.map({ $0 >= 500 }) ?? true { pool.facts.noteFailedRevocation(within: time) }
         guard status == 200 || status == 404 else { return false }
-        pool.facts.lastRevocation = .now
+        pool.facts.noteRevocation()
         return true
     }
 
@@ -93,12 +94,13 @@ final class LeaseKeeper: Sendable {
     ///
     /// They are not child tasks, because the monitor must keep running while a cancelled body cleans up.
     func supervise<Value: Sendable>(
-        _ body: @escaping @Sendable () async throws -> Value, orThrow code: VikError.Code,
+        _ body: @escaping @Sendable () async throws -> Value, orThrow code: VikError.Code, onLoss: LossHandler?,
         monitor: @escaping @Sendable () async -> String?
     ) async -> Result<Value, any Error> {
         let work = Task { try await body() }
         let monitoring = Task(executorPreference: pool.executor) {
             let reason = await monitor()
+            if let reason { onLoss?(reason) }
             // Cancelling runs the body's handlers, which must hold up neither the event loop nor another lock's notice.
             if reason != nil { DispatchQueue(label: "vikdb.loss").async { work.cancel() } }
             return reason

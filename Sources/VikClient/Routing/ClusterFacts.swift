@@ -6,8 +6,14 @@ final class ClusterFacts: Sendable {
     /// A node that was down during a search may come back with more.
     private static let historySearchInterval: Duration = .seconds(10)
 
+    /// Enough to get past a hung node.
+    static let fullRevocationTime: Duration = .seconds(3)
+    /// For this long after a revocation has failed, others get only one quick try.
+    private static let outageMemory: Duration = .seconds(10)
+    private static let quickRevocationTime: Duration = .milliseconds(200)
+
     private let isReached = Atomic(false)
-    private let revocation = Mutex(Instant.now)
+    private let revocation = Mutex<(success: Instant, failure: Instant?)>((.now, nil))
     private let balancing = Mutex<Bool?>(nil)
     private let historySearch = Mutex<(start: UInt64, expiry: Instant)>((0, .now))
 
@@ -22,9 +28,21 @@ final class ClusterFacts: Sendable {
     }
 
     /// When the lease of a lock or another scope was last revoked.
-    var lastRevocation: Instant {
-        get { revocation.withLock { $0 } }
-        set { revocation.withLock { $0 = newValue } }
+    var lastRevocation: Instant { revocation.withLock { $0.success } }
+
+    /// How long to try to revoke a lease, which otherwise expires. The services of a program stop one after another,
+    /// and must not each wait out the same outage.
+    var revocationTime: Duration {
+        let failure = revocation.withLock { $0.failure }
+        let isInOutage = failure.map { .now < $0 + Self.outageMemory } ?? false
+        return isInOutage ? Self.quickRevocationTime : Self.fullRevocationTime
+    }
+
+    func noteRevocation() { revocation.withLock { $0 = (.now, nil) } }
+
+    /// A quick try proves no outage, since the cluster may merely be far away.
+    func noteFailedRevocation(within time: Duration) {
+        if time >= Self.fullRevocationTime { revocation.withLock { $0.failure = .now } }
     }
 
     /// Nil until it matters.

@@ -11,9 +11,6 @@ package actor Registration {
         case warning(String)
     }
 
-    /// Of the five seconds that a stop may take, this leaves one for printing the last message.
-    private static let stopTime: Duration = .seconds(3)
-
     private let key: VikBytes
     private let value: VikBytes
     private let ttl: Duration
@@ -66,19 +63,23 @@ package actor Registration {
         }
     }
 
-    /// Revokes the lease if that is possible within ``stopTime``.
+    /// Revokes the lease if that is possible within three seconds. Of the five that a stop may take, that leaves one
+    /// for printing the last message.
     ///
     /// - Returns: why it is left to expire; nil if it is gone.
     package func stop() async -> VikError? {
-        var client = db.withTimeout(Self.stopTime)
-        client.attemptTimeouts.maxAttempt = Self.stopTime / 4
+        let time = pool.facts.revocationTime
+        var client = db.withTimeout(time)
+        client.attemptTimeouts.maxAttempt = ClusterFacts.fullRevocationTime / 4
         do {
-            try await limit(to: Self.stopTime) { [client] in
+            try await limit(to: time) { [client] in
                 try await self.inTurn { try await self.revoke(using: client) }
             }
             return nil
         } catch {
-            return error as? VikError ?? VikError(.unavailable, "\(error)")
+            let cause = error as? VikError ?? VikError(.unavailable, "\(error)")
+            if cause.code == .unavailable { pool.facts.noteFailedRevocation(within: time) }
+            return cause
         }
     }
 
@@ -115,8 +116,10 @@ package actor Registration {
 
     /// The key is never deleted by name, since it may be a successor's by now.
     private func revoke(using client: VikClient) async throws {
-        if let lease { try await client.revoke(lease) }
-        lease = nil
+        guard let lease else { return }
+        try await client.revoke(lease)
+        pool.facts.noteRevocation()
+        self.lease = nil
     }
 
     /// Runs requests, and reports their errors.

@@ -27,7 +27,8 @@ enum Mailer {
         let port = config.int(forKey: "port", default: 9001)
 
         let registration = db.registration("services/mailer/\(port)", "127.0.0.1:\(port)")
-        let election = db.election("mailer/leader", options: .init(ttl: .seconds(10))) { lock in
+        let options = VikClient.LockOptions(ttl: .seconds(10))
+        let election = db.election("mailer/leader", options: options, shutdownGrace: .seconds(5)) { lock in
             logger.info("leading with fence \(lock.fence)")
             try await sendMail(db, fence: lock.fence)
         }
@@ -45,9 +46,9 @@ enum Mailer {
         try await ServiceGroup(services: services, gracefulShutdownSignals: [.sigterm, .sigint], logger: logger).run()
     }
 
-    /// Counts instead of sending.
+    /// Counts instead of sending. At a shutdown it finishes its mail, which a successor would otherwise send again.
     private static func sendMail(_ db: VikClient, fence: UInt64) async throws {
-        while true {
+        while !Task.isShuttingDownGracefully {
             do {
                 _ = try await db.transaction(if: [.version(of: "mailer/leader", .equal, fence)]) {
                     $0.increment("mailer/sent")
@@ -56,7 +57,7 @@ enum Mailer {
                 // An error that leaves this function would end the service.
                 logger.warning("\(error)")
             }
-            try await Task.sleep(for: .seconds(1))
+            try await cancelWhenGracefulShutdown { try await Task.sleep(for: .seconds(1)) }
         }
     }
 }

@@ -72,6 +72,42 @@ import VikClient
         #expect(try await db.mirror(prefix: prefix).snapshot.entries.isEmpty)
     }
 
+    /// Starts a leader and a standby, and shuts them down once `lead` runs.
+    private func shutDown(grace: Duration, lead: @escaping @Sendable () async throws -> Void) async throws {
+        let (terms, announcer) = AsyncStream<Void>.makeStream()
+        let election = db.election(prefix + "leader", shutdownGrace: grace) { _ in
+            announcer.yield()
+            try await gracefulShutdown()
+            try await lead()
+        }
+        let group = ServiceGroup(services: [election, election], logger: Logger(label: "test"))
+        let running = Task { try await group.run() }
+        for await _ in terms { break }
+        await group.triggerGracefulShutdown()
+        try await running.value
+        #expect(try await db.get(prefix + "leader") == nil)
+    }
+
+    @Test func leaderKeepsItsLockAndFinishesDuringTheGracePeriod() async throws {
+        try await shutDown(grace: .seconds(1_000)) {
+            try await Task.sleep(for: .milliseconds(500))
+            #expect(try await db.get(prefix + "leader") != nil)
+            try await db.put(prefix + "finished", "")
+        }
+        #expect(try await db.get(prefix + "finished") != nil)
+    }
+
+    @Test func leaderIsCancelledAfterTheGracePeriod() async throws {
+        try await shutDown(grace: .milliseconds(200)) { try await Task.sleep(for: .seconds(1_000)) }
+    }
+
+    @Test func lossEndsTheGracePeriod() async throws {
+        try await shutDown(grace: .seconds(1_000)) {
+            try await db.delete(prefix + "leader")
+            try await Task.sleep(for: .seconds(1_000))
+        }
+    }
+
     @Test func errorOfTheLeaderEndsTheElectionEvenIfItIsALostLock() async {
         let error = VikError(.lockLost, "another lock")
         await #expect(throws: error) { try await db.election(prefix + "leader") { _ in throw error }.run() }

@@ -9,7 +9,7 @@ import pytest
 from support import HANG_UP, PATIENCE, eventually, relay, success, tickets
 
 import vikdb
-from vikdb import _keeper, _lock_queue, _turnstile
+from vikdb import _background, _keeper, _lock_queue, _turnstile
 from vikdb._turnstile import Lane, Turnstile
 
 
@@ -17,14 +17,79 @@ def background_threads():
     return {thread for thread in threading.enumerate() if thread.name.startswith("vikdb")}
 
 
-def test_blocks_share_three_threads_that_end_with_the_last(db, key):
+@pytest.fixture
+def new_threads(monkeypatch):
+    """Returns the client's threads that were started during the test, which never end for being idle."""
+    monkeypatch.setattr(_background, "IDLE_TIME", 3600)
     before = background_threads()
-    with db.mirror(key), db.register(key, ""), db.lease():
-        locks = [db.lock(f"{key}/{number}").acquire() for number in range(10)]
-        assert len(background_threads() - before) == 3
-        for lock in locks:
-            lock.release()
-    assert background_threads() <= before
+    return lambda: background_threads() - before
+
+
+def test_blocks_share_three_threads_that_end_at_close(cluster, key, new_threads):
+    with vikdb.Client(cluster.endpoints, timeout=PATIENCE) as db:
+        with db.lock(key):
+            threads = new_threads()
+        with db.mirror(key), db.register(key, ""), db.lease(), db.lock(key + "/lock"):
+            assert new_threads() == threads
+        assert len(threads) == 3
+    eventually(lambda: not new_threads())
+
+
+def test_idle_threads_end_and_start_again(cluster, key, new_threads, monkeypatch):
+    monkeypatch.setattr(_background, "IDLE_TIME", 0.01)
+    with vikdb.Client(cluster.endpoints, timeout=PATIENCE) as db:
+        for _ in range(2):
+            with db.lock(key):
+                assert len(new_threads()) == 3
+            eventually(lambda: not new_threads())
+
+
+def test_threads_of_a_forgotten_client_end_with_its_last_block(cluster, key, new_threads):
+    with vikdb.Client(cluster.endpoints, timeout=PATIENCE).lock(key):
+        assert len(new_threads()) == 3
+    eventually(lambda: not new_threads())
+
+
+def test_a_program_without_descriptors_exits_normally_beside_idle_threads(cluster, key, program):
+    source = """
+        import contextlib, os, resource, sys, vikdb
+        db = vikdb.Client(sys.argv[2:], timeout=60)
+        resource.setrlimit(resource.RLIMIT_NOFILE, (64, 64))
+        with db.lock(sys.argv[1]), contextlib.suppress(OSError):
+            while True:
+                os.dup(1)
+        """
+    running = program(source, key, *cluster.endpoints)
+    running.finish()
+    assert running.process.returncode == 0
+
+
+def test_a_lock_is_renewed_after_close_and_after_the_clock_was_frozen(cluster, key, monkeypatch):
+    with vikdb.Client(cluster.endpoints, timeout=PATIENCE) as db:
+        with monkeypatch.context() as frozen:
+            frozen.setattr(time, "monotonic", lambda: 1.7e9)
+            db.lock(key).acquire().release()
+        lock = db.lock(key, ttl=12).acquire()
+    claim = lock._recipe.keeper.claim
+    granted = claim.confirmed_at
+    eventually(lambda: claim.confirmed_at > granted)
+    lock.release()
+
+
+def test_a_renewal_is_retried_after_an_unexpected_exception(db, monkeypatch):
+    request = _keeper.Renewer._request
+    calls = itertools.count()
+
+    async def fail_once(*arguments):
+        if next(calls) == 0:
+            raise MemoryError
+        return await request(*arguments)
+
+    monkeypatch.setattr(_keeper.Renewer, "_request", fail_once)
+    with db.lease(ttl=12) as lease:
+        claim = lease._recipe.keeper.claim
+        granted = claim.confirmed_at
+        eventually(lambda: claim.confirmed_at > granted)
 
 
 async def test_waiters_of_one_client_take_turns_in_order_and_let_another_process_in(async_db, db, key, monkeypatch):

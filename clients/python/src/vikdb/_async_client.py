@@ -85,5 +85,10 @@ class AsyncClient(Operations):
     async def __aexit__(self, *exception: object) -> None:
         await self.close()
 
+    def __del__(self) -> None:
+        # A program that creates a client for each lock must not pile up idle threads.
+        if hasattr(self, "_session"):
+            self._session.end_threads(waits=False)
+
     def __repr__(self) -> str:
         return f"AsyncClient({[str(endpoint) for endpoint in self._session.router.settings.endpoints]})"

@@ -1,110 +1,133 @@
-"""The thread on which the blocks of a `Client` start, wait and end. It runs only while one of them is open."""
+"""The client's own threads. Each starts on demand, and ends when it has been idle for a while."""
 
 import _thread
 import asyncio
+import atexit
 import contextlib
+import functools
 import os
 import selectors
 import threading
-from collections import deque
 from collections.abc import Callable
-from typing import Protocol
+from typing import Any, Generic, TypeVar
 
 from ._clock import now
+from ._errors import Unavailable
+from ._runtime import wait_for_event
 from ._threads import start_real_thread, unpatched, uses_gevent
 
+IDLE_TIME = 5.0
+# Timers stand still while the machine is suspended, so long sleeps are taken in steps.
+MAX_SLEEP = 1.0
 MAX_TIME_WITHOUT_POLL = 0.005
 
-
-class Job(Protocol):
-    async def _serve(self) -> None:
-        """Runs on the thread's loop."""
-
-    def _end(self, error: BaseException | None) -> None:
-        """Called on the thread once `_serve` is over, or can never run."""
+K = TypeVar("K")
+V = TypeVar("V")
+T = TypeVar("T", bound="LoopThread[Any, Any]")
 
 
-class Background:
-    """Thread-safe. A forked child gets a thread of its own, and leaves its copy of the parent's untouched."""
+class LoopThread(Generic[K, V]):
+    """Runs an event loop for its users. It reads copies of them, which is atomic, so it never waits while in use."""
+
+    name: str
 
     def __init__(self, close_connections: Callable[[], None]) -> None:
-        self._close_connections = close_connections
-        self._mutexes: dict[int, _thread.RLock] = {}
-        self._threads: dict[int, LoopThread] = {}
-
-    def submit(self, job: Job) -> "LoopThread":
-        process = os.getpid()
-        # gevent leaves this type alone. It is reentrant, because a signal handler may open a block.
-        mutex = self._mutexes.setdefault(process, _thread.RLock())
-        with mutex:
-            thread = self._threads.get(process)
-            if thread and not thread.is_over:
-                thread.add(job)
-            else:
-                thread = LoopThread(job, mutex, self._close_connections)
-                self._threads[process] = thread
-            return thread
-
-
-class LoopThread:
-    """It ends with its last job. The mutex keeps a job from being added while it decides to."""
-
-    def __init__(self, first: Job, mutex: _thread.RLock, close_connections: Callable[[], None]) -> None:
+        self.users: dict[K, V] = {}
         self.is_over = False
-        self._mutex = mutex
+        self._used_at = now()
         self._close_connections = close_connections
-        self._new = deque([first])
-        self._running: dict[asyncio.Task[None], Job] = {}
-        self._finished: list[asyncio.Task[None]] = []
         self._has_news = asyncio.Event()
-        self._loop = BackgroundLoop()
-        self._thread: threading.Thread | None = start_real_thread(self._work, "vikdb")
+        try:
+            self._loop = BackgroundLoop()
+        except OSError as error:
+            raise Unavailable(f"this process cannot start an event loop: raise its `ulimit -n` ({error})") from None
 
-    def add(self, job: Job) -> None:
-        """The caller holds the mutex."""
-        self._new.append(job)
-        self._loop.call_soon_threadsafe(self._has_news.set)
+    def start(self, starter: "OnDemand[Any]") -> None:
+        self._starter = starter
+        # A thread that wakes while the interpreter shuts down aborts a process that has no descriptor left.
+        self._close_at_exit = functools.partial(starter.close, waits=True)
+        atexit.register(self._close_at_exit)
+        self.thread = start_real_thread(self._work, self.name)
 
-    def join_if_over(self) -> None:
-        """Leaves a program without open blocks free of threads, so that it can fork safely."""
-        if self.is_over and self._thread and self._thread is not threading.current_thread():
-            self._thread.join()
+    def wake(self) -> None:
+        call_on(self._loop, self._has_news.set)
+
+    def remove(self, user: K) -> None:
+        self.users.pop(user, None)
+        self._used_at = now()
+        if not self.users and not self._starter.idle_time:
+            self.wake()
+
+    def _step(self) -> float:
+        """Does what is due. Returns the seconds until more is."""
+        return MAX_SLEEP
+
+    def _fail(self, error: BaseException) -> None:
+        raise error
 
     def _work(self) -> None:
         with contextlib.closing(self._loop), contextlib.closing(self._serve()) as serving:
             try:
                 self._loop.run_until_complete(serving)
             except BaseException as error:
-                with self._mutex:
+                with self._starter.mutex:
                     self.is_over = True
-                for job in [*self._new, *self._running.values()]:
-                    job._end(error)
+                self._fail(error)
+        atexit.unregister(self._close_at_exit)
 
     async def _serve(self) -> None:
         while not self.is_over:
-            self._has_news.clear()
-            while self._new:
-                job = self._new.popleft()
-                task = asyncio.create_task(job._serve())
-                self._running[task] = job
-                task.add_done_callback(self._note_end)
-            await self._has_news.wait()
-            self._end_finished_jobs()
+            await wait_for_event(self._has_news, min(self._step(), MAX_SLEEP))
+            if self.users or now() < self._used_at + self._starter.idle_time:
+                continue
+            with self._starter.mutex:
+                self.is_over = not self.users
+                # gevent's sockets cannot outlive the thread that made them.
+                if self.is_over and uses_gevent():
+                    self._close_connections()
+        others = asyncio.all_tasks() - {asyncio.current_task()}
+        for task in others:
+            task.cancel()
+        await asyncio.gather(*others, return_exceptions=True)
 
-    def _note_end(self, task: "asyncio.Task[None]") -> None:
-        self._finished.append(task)
-        self._has_news.set()
 
-    def _end_finished_jobs(self) -> None:
-        with self._mutex:
-            self.is_over = len(self._finished) == len(self._running) and not self._new
-            # gevent's sockets cannot outlive the thread that made them.
-            if self.is_over and uses_gevent():
-                self._close_connections()
-        while self._finished:
-            task = self._finished.pop()
-            error = task.exception()
-            self._running.pop(task)._end(error)
+class OnDemand(Generic[T]):
+    """Has at most one running thread. A forked child gets its own, and leaves its copy of the parent's untouched."""
+
+    def __init__(self, create: Callable[[], T]) -> None:
+        self.idle_time = IDLE_TIME
+        self._create = create
+        self._mutexes: dict[int, _thread.RLock] = {}
+        self._threads: dict[int, T] = {}
+
+    @property
+    def mutex(self) -> _thread.RLock:
+        """Keeps users from being added while a thread ends. Reentrant, because a signal handler may open a block."""
+        return self._mutexes.setdefault(os.getpid(), _thread.RLock())
+
+    def use(self, add_user: Callable[[T], None]) -> T:
+        with self.mutex:
+            thread = self._threads.get(os.getpid())
+            if thread is None or thread.is_over:
+                thread = self._create()
+                thread.start(self)
+                self._threads[os.getpid()] = thread
+            add_user(thread)
+            return thread
+
+    def close(self, *, waits: bool) -> None:
+        """From now on, a thread ends as soon as it is idle. Waiting for that lets the program fork safely."""
+        self.idle_time = 0
+        if (current := self._threads.get(os.getpid())) and not current.users:
+            current.wake()
+            if waits and current.thread and current.thread is not threading.current_thread():
+                current.thread.join(MAX_SLEEP)
+
+
+def call_on(loop: asyncio.AbstractEventLoop, callback: Callable[..., None], *arguments: Any) -> None:
+    # The loop may have been closed.
+    with contextlib.suppress(RuntimeError):
+        loop.call_soon_threadsafe(callback, *arguments)
 
 
 class _Selector(selectors.PollSelector):
@@ -131,3 +154,7 @@ class BackgroundLoop(asyncio.SelectorEventLoop):
 
     def __init__(self) -> None:
         super().__init__(_Selector())
+
+    def time(self) -> float:
+        """Not `time.monotonic`, which a test may freeze. A timer from then would never fire once it has thawed."""
+        return now()

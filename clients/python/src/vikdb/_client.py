@@ -69,7 +69,7 @@ class Client:
     It connects on first use, follows the leader, and retries at other nodes until `timeout`. A retried write is applied
     only once. Keys and values are str or bytes, and durations are seconds or a timedelta.
 
-    Its locks, leases, registrations and mirrors share up to three threads, which run while any of them is open.
+    Its locks, leases, registrations and mirrors share up to three threads, which end after five idle seconds.
 
     Args:
         endpoints: URLs such as "http://node1:8080". List every node, or one load balancer: no other address is ever
@@ -190,7 +190,7 @@ class Client:
         return Lease(LeaseRecipe(session, ttl), session.background)
 
     def close(self) -> None:
-        """Ends the watches, and closes idle connections. Locks, leases, registrations and mirrors stay open."""
+        """Ends the watches, idle threads and idle connections. Locks, leases, registrations and mirrors stay open."""
         self._session.close()
 
     def __enter__(self) -> "Client":
@@ -198,6 +198,11 @@ class Client:
 
     def __exit__(self, *exception: object) -> None:
         self.close()
+
+    def __del__(self) -> None:
+        # A program that creates a client for each lock must not pile up idle threads.
+        if hasattr(self, "_session"):
+            self._session.end_threads(waits=False)
 
     def __repr__(self) -> str:
         return f"Client({[str(endpoint) for endpoint in self._session.router.settings.endpoints]})"

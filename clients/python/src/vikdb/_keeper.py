@@ -22,7 +22,7 @@ REVOCATION_TIME = 3.0
 
 
 class Renewer(Confirmer[int]):
-    thread_name = "vikdb renewals"
+    name = "vikdb renewals"
 
     async def _request(self, router: Router, claims: list[Claim[int]]) -> dict[Claim[int], str | None]:
         body = encode({"ids": [claim.subject for claim in claims]})

@@ -6,8 +6,9 @@ from typing import NoReturn
 
 from . import txn
 from ._arguments import key_path, target
+from ._background import call_on
 from ._clock import now
-from ._confirmer import Confirmer, call_on
+from ._confirmer import Confirmer
 from ._errors import AccessDenied, Error, KeyNotFound
 from ._log import WarnOnce
 from ._messages import Request, encode
@@ -31,7 +32,7 @@ MAX_WATCH_QUERY_BYTES = 7000
 class KeyChecker(Confirmer[Entry]):
     """Reads all keys again and again, so it never takes silence for an unchanged key. One watch makes it prompt."""
 
-    thread_name = "vikdb key checks"
+    name = "vikdb key checks"
 
     def __init__(self, router: Router) -> None:
         self._has_new_keys = asyncio.Event()
@@ -39,8 +40,8 @@ class KeyChecker(Confirmer[Entry]):
         # Reads move on when they are merely slow, which must not send the client's other calls to a frozen node.
         super().__init__(router.branch(route=router.route.copy()))
 
-    def add(self, claim: Claim[Entry]) -> None:
-        super().add(claim)
+    def add(self, claim: Claim[Entry], is_lost: asyncio.Event) -> None:
+        super().add(claim, is_lost)
         if not self._has_new_keys.is_set():
             call_on(self._loop, self._has_new_keys.set)
 
@@ -69,16 +70,16 @@ class KeyChecker(Confirmer[Entry]):
         while True:
             await self._has_new_keys.wait()
             self._has_new_keys.clear()
-            earlier = list(self.claims)
+            earlier = list(self.users)
             await asyncio.sleep(WATCH_DELAY)
-            wanted = _fit_into_query([claim for claim in earlier if claim in self.claims and not claim.loss])
-            if not set(wanted).issubset(watched):
+            wanted = _fit_into_query([claim for claim in earlier if claim in self.users and not claim.loss])
+            if not set(wanted).issubset(watched) or watched and not wanted:
                 return wanted
 
     async def _watch(self, claims: list[Claim[Entry]]) -> NoReturn:
         backoff = Backoff()
         while True:
-            if held := {claim.subject.key: claim for claim in claims if claim in self.claims and not claim.loss}:
+            if held := {claim.subject.key: claim for claim in claims if claim in self.users and not claim.loss}:
                 with contextlib.suppress(Error):
                     await self._follow(held)
                 self._doubt(claims)
@@ -96,7 +97,7 @@ class KeyChecker(Confirmer[Entry]):
                 elif line["type"] == "change":
                     for change in reader.changes_of(line):
                         claim = claims.get(change.key)
-                        if claim and claim in self.claims and change.version > claim.subject.version:
+                        if claim and claim in self.users and change.version > claim.subject.version:
                             claim.lose(CHANGED)
                             self._has_news.set()
 

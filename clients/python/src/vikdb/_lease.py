@@ -7,12 +7,12 @@ from collections.abc import Callable, Coroutine
 from typing import Any, TypeVar
 
 from ._arguments import Duration, ttl_seconds
-from ._background import Background
+from ._confirmer import Confirmers
 from ._errors import LeaseLost
 from ._keeper import LeaseKeeper
-from ._recipe import Host, Recipe, TaskHost, ThreadHost, guarded_exit
+from ._recipe import Background, Host, Recipe, TaskHost, ThreadHost, guarded_exit
 from ._runtime import race
-from ._schedule import Claim
+from ._schedule import Claim, S
 from ._session import Session
 from ._threads import Event
 
@@ -39,17 +39,20 @@ class LeaseRecipe(Recipe):
 
     async def run(self) -> None:
         keeper = await self.grant()
-        with self.session.renewals.confirming(keeper.claim):
-            self.depend_on(keeper.claim)
+        await self.hold(keeper.claim, self.session.renewals)
+
+    async def hold(self, claim: Claim[S], confirmers: Confirmers[S]) -> None:
+        with confirmers.confirming(claim) as wait_for_loss:
+            self.depend_on(claim)
             self.mark_ready()
-            await self.session.renewals.wait_for_loss(keeper.claim)
+            await wait_for_loss()
 
     async def while_renewing(
         self, keeper: LeaseKeeper, work: Callable[[LeaseKeeper], Coroutine[Any, Any, None]]
     ) -> None:
         """Cancels the work and raises LeaseLost if the lease is lost first."""
-        with self.session.renewals.confirming(keeper.claim):
-            await race(self.session.renewals.wait_for_loss(keeper.claim), work(keeper))
+        with self.session.renewals.confirming(keeper.claim) as wait_for_loss:
+            await race(wait_for_loss(), work(keeper))
 
     def depend_on(self, claim: Claim[Any]) -> None:
         def note_loss() -> None:
@@ -69,8 +72,6 @@ class LeaseRecipe(Recipe):
         self.is_released = True
         if self.keeper:
             await self.keeper.revoke()
-        await self.session.renewals.join_stopped_threads()
-        await self.session.key_checks.join_stopped_threads()
 
     def loss(self) -> LeaseLost:
         return LeaseLost(str(self.failure or self._loss or "the lease could not be renewed in time"))

@@ -102,13 +102,9 @@ class LockRecipe(LeaseRecipe):
         entry = await self._acquire(keeper.id)
         if not keeper.is_fresh:
             raise LeaseLost("the lease could not be renewed in time")
-        key_claim = Claim(entry, self.ttl, now(), KEY_CHECKS)
-        with self.session.key_checks.confirming(key_claim):
-            self.fence = entry.version
-            self.depend_on(keeper.claim)
-            self.depend_on(key_claim)
-            self.mark_ready()
-            await self.session.key_checks.wait_for_loss(key_claim)
+        self.fence = entry.version
+        self.depend_on(keeper.claim)
+        await self.hold(Claim(entry, self.ttl, now(), KEY_CHECKS), self.session.key_checks)
 
     async def _acquire(self, lease: int) -> Entry:
         queue = LockQueue(self.router, self._key, lease, self._identity)

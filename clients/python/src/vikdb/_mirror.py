@@ -8,11 +8,10 @@ import threading
 from collections.abc import Callable
 
 from ._arguments import Data, Duration, key_text, seconds, to_bytes
-from ._background import Background
 from ._clock import now
 from ._errors import Error
 from ._log import WarnOnce, logger
-from ._recipe import Host, Recipe, TaskHost, ThreadHost, guarded_exit
+from ._recipe import Background, Host, Recipe, TaskHost, ThreadHost, guarded_exit
 from ._retry import Backoff
 from ._router import Router
 from ._snapshot import Snapshot, updated

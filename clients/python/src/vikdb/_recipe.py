@@ -15,7 +15,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable, Coroutine
 from typing import Any, Generic, TypeVar, cast
 
-from ._background import Background, BackgroundLoop, LoopThread
+from ._background import BackgroundLoop, LoopThread, OnDemand, call_on
 from ._errors import Error
 from ._operations import Operations
 from ._router import Router
@@ -150,12 +150,33 @@ def guarded_exit(method: F) -> F:
     return cast(F, _GuardedExit(method))
 
 
+class BlockThread(LoopThread["ThreadHost[Any]", "asyncio.Task[None] | None"]):
+    """Where the blocks of a `Client` start, wait and end."""
+
+    name = "vikdb"
+
+    def add(self, host: "ThreadHost[Any]") -> None:
+        self.users[host] = None
+        self._loop.call_soon_threadsafe(self._begin, host)
+
+    def _begin(self, host: "ThreadHost[Any]") -> None:
+        task = self.users[host] = asyncio.create_task(host._serve())
+        task.add_done_callback(lambda _: self.remove(host))
+        task.add_done_callback(lambda _: host._end(task.exception()))
+
+    def _fail(self, error: BaseException) -> None:
+        for host in list(self.users):
+            host._end(error)
+
+
+Background = OnDemand[BlockThread]
+
+
 class ThreadHost(Host[R]):
     def __init__(self, recipe: R, background: Background) -> None:
         super().__init__(recipe)
         self._background = background
         self._waiters = Waiters()
-        self._thread: LoopThread | None = None
         # Each side sets this or `_is_stopping` and then reads the other, so the work never begins or is told to stop.
         self._loop: asyncio.AbstractEventLoop | None = None
         self._stop_requested = asyncio.Event()
@@ -165,7 +186,7 @@ class ThreadHost(Host[R]):
     def _start(self) -> None:
         self._claim(self._notify)
         try:
-            self._thread = self._background.submit(self)
+            self._background.use(lambda thread: thread.add(self))
             self._waiters.wait_until(lambda: self._has_started() or self._has_ended or self._recipe.is_inherited)
             self._raise_failure()
             if self._is_stopping or self._recipe.is_inherited:
@@ -179,17 +200,13 @@ class ThreadHost(Host[R]):
         self._exit_guard = None
         if self._loop and self._can_wait:
             self._waiters.wait_until(lambda: self._has_ended or self._recipe.is_inherited)
-            if self._thread:
-                self._thread.join_if_over()
 
     def _request_stop(self) -> None:
         if not self._recipe.is_claimed:
             return
         self._is_stopping = True
         if self._loop and self._can_reach_thread:
-            # The loop is closed if the thread has already ended.
-            with contextlib.suppress(RuntimeError):
-                self._loop.call_soon_threadsafe(self._stop_requested.set)
+            call_on(self._loop, self._stop_requested.set)
 
     @property
     def _can_reach_thread(self) -> bool:

@@ -6,10 +6,11 @@ import weakref
 from typing import Protocol
 
 from . import _sandbox
-from ._background import Background
+from ._background import OnDemand
 from ._confirmer import Confirmers
 from ._keeper import Renewer
 from ._key_checker import KeyChecker
+from ._recipe import BlockThread
 from ._router import Router
 from ._runtime import AsyncioRuntime, BlockingRuntime
 from ._settings import Settings, Token
@@ -30,7 +31,7 @@ class Session:
     def __init__(self, settings: Settings, is_blocking: bool) -> None:
         self.router = Router(settings, BlockingRuntime() if is_blocking else AsyncioRuntime())
         self.block_router = self.router.for_another_thread() if is_blocking else self.router
-        self.background = Background(self.block_router.close)
+        self.background = OnDemand(functools.partial(BlockThread, self.block_router.close))
         self.renewals = Confirmers(functools.partial(Renewer, self.block_router))
         self.key_checks = Confirmers(functools.partial(KeyChecker, self.block_router))
         self._is_blocking = is_blocking
@@ -50,10 +51,15 @@ class Session:
     def track(self, watch: Stoppable) -> None:
         self._watches.add(weakref.ref(watch, self._watches.discard))
 
+    def end_threads(self, *, waits: bool) -> None:
+        for threads in (self.background, self.renewals, self.key_checks):
+            threads.close(waits=waits)
+
     def close(self) -> None:
         for reference in self._watches.copy():
             if watch := reference():
                 watch._stop()
+        self.end_threads(waits=True)
         self.router.close()
         self.block_router.close()
         if _sandbox.current:

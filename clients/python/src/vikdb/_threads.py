@@ -33,11 +33,18 @@ def unpatched(module: str, name: str) -> Any:
 def start_real_thread(work: Callable[[], None], name: str) -> threading.Thread | None:
     """Starts a daemon thread. Returns None under gevent, where it cannot be joined."""
     if uses_gevent():
-        unpatched("_thread", "start_new_thread")(work, ())
+        unpatched("_thread", "start_new_thread")(_run_and_free_hub, (work,))
         return None
     thread = threading.Thread(target=work, name=name, daemon=True)
     thread.start()
     return thread
+
+
+def _run_and_free_hub(work: Callable[[], None]) -> None:
+    work()
+    # Its descriptors would wait for the garbage collector. The public `get_hub` would create one, and can deadlock.
+    if hub := sys.modules["gevent.hub"]._get_hub():
+        hub.destroy()
 
 
 class _ThreadWaiter:

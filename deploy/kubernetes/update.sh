@@ -35,7 +35,7 @@ check_links() {
 # A damaged node may not start again, and replacing a pod may destroy the only good copy of some data.
 stop_at_findings() {
     local pod findings
-    for pod in $(kube get pods -l "$label" -o jsonpath='{.items[*].metadata.name}'); do
+    for pod in "$@"; do
         findings=$(kube exec "$pod" --container vikdb -- vikdb health </dev/null 2>&1 | grep 'check failed:' || true)
         if [ -n "$findings" ]; then
             printf 'Stopping the update, because of %s:\n%s\n' "$pod" "$findings" >&2
@@ -72,7 +72,12 @@ while true; do
                 progress="Waiting to replace $pod: $problem"
                 break
             fi
-            if [ "$ready" = True ]; then stop_at_findings; fi
+            # A pod that is not ready may still run, and hold the last copy. One that has crashed reports nothing.
+            affected=("$pod")
+            if [ "$ready" = True ]; then
+                read -ra affected <<<"$(kube get pods -l "$label" -o jsonpath='{.items[*].metadata.name}')"
+            fi
+            stop_at_findings "${affected[@]}"
             if refusal=$(evict "$pod" 2>&1); then
                 progress="Replacing $pod"
                 break

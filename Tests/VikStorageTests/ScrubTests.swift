@@ -36,7 +36,7 @@ import VikWire
         }
 
         func beginScrub() -> Scrub {
-            var scrub = Scrub(fileSystem: disk)
+            var scrub = Scrub(of: identity.id, disk)
             scrub.add(log, in: logDirectory)
             scrub.add(engine)
             return scrub
@@ -87,6 +87,12 @@ import VikWire
         let path = try #require(try store.paths(containing: kind).first)
         try store.disk.remove(path)
         #expect(store.scrub().damage.map(\.file) == [String(path.dropFirst())])
+    }
+
+    @Test func idOfAnotherStoreIsDamage() throws {
+        let store = try Store()
+        try StoreIdentity.write(StoreID(high: 1, low: 2), logDirectory, store.disk)
+        #expect(store.scrub().damage.map(\.file) == ["wal/store-id"])
     }
 
     @Test func readErrorIsDamageOnlyIfItRecurs() throws {

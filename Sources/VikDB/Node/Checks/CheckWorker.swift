@@ -43,18 +43,20 @@ final class CheckWorker: Sendable {
 
     private let log: LogStore
     private let engine: Engine
+    private let store: StoreID
     private let fileSystem: any FileSystem
     private let logDirectory: String
+    /// False if there is nothing to compare the state with.
     private let hashesState: Bool
     private let current: Mutex<Work?> = Mutex(nil)
 
-    /// - Parameter hashesState: false if there is nothing to compare the state with.
-    init(_ recovered: RecoveredNode, hashesState: Bool) {
+    init(_ recovered: RecoveredNode, _ identity: NodeIdentity) {
         log = recovered.log
         engine = recovered.engine
         fileSystem = recovered.fileSystem
         logDirectory = recovered.directories[0]
-        self.hashesState = hashesState
+        store = identity.member.store
+        hashesState = identity.isReplicated
     }
 
     /// Continues the check at `index`, or replaces the current one with it. The first step runs on the check lane.
@@ -75,7 +77,7 @@ final class CheckWorker: Sendable {
     }
 
     private func begin(at index: LogIndex) -> Work {
-        var work = Work(run: CheckRun(index: index), scrub: Scrub(fileSystem: fileSystem))
+        var work = Work(run: CheckRun(index: index), scrub: Scrub(of: store, fileSystem))
         guard let pin = engine.takePinnedState(at: index) else {
             work.run.state = .skipped(because: "a newer check has begun")
             return work

@@ -32,13 +32,14 @@ struct OwnChecks {
         savedRecord = recovered.checkRecord?.resumed(by: store, in: cluster)
         record = savedRecord ?? CheckRecord(store: store, cluster: cluster, createdAt: time)
         applied = recovered.engine.appliedIndex
-        worker = CheckWorker(recovered, hashesState: identity.isReplicated)
+        worker = CheckWorker(recovered, identity)
         fileSystem = recovered.fileSystem
         directory = recovered.directories[0]
         self.options = options
         self.lanes = lanes
         self.events = events
-        recovered.engine.pinChecks(after: recovered.state.hardState.commit)
+        // The saved commit index may be a second behind.
+        recovered.engine.pinChecks(after: max(recovered.state.hardState.commit, record.results.run?.index ?? 0))
         for damage in record.results.damage { events.found(damage) }
     }
 

@@ -54,6 +54,7 @@ package struct ScrubFindings: Sendable {
 /// its writer has finished, so concurrent writes never look like damage.
 package struct Scrub: Sendable {
     package private(set) var findings = ScrubFindings()
+    private let store: StoreID
     private let fileSystem: any FileSystem
     private var remaining: ArraySlice<any FileScrub> = []
     /// A copy of the first remaining file that has the progress. The original is kept for a second attempt.
@@ -62,7 +63,8 @@ package struct Scrub: Sendable {
     private var totalBytes: UInt64 = 0
     private var finishedBytes: UInt64 = 0
 
-    package init(fileSystem: any FileSystem) {
+    package init(of store: StoreID, _ fileSystem: any FileSystem) {
+        self.store = store
         self.fileSystem = fileSystem.uncached
     }
 
@@ -92,8 +94,11 @@ package struct Scrub: Sendable {
     }
 
     private mutating func verifyIdentity(in directory: String) {
-        findings.verify { [fileSystem] () throws(StorageError) in
-            _ = try StoreIdentity.read(try fileSystem.open(directory + "/" + StoreIdentity.fileName, .read))
+        let path = directory + "/" + StoreIdentity.fileName
+        findings.verify { [fileSystem, store] () throws(StorageError) in
+            guard try StoreIdentity.read(try fileSystem.open(path, .read)) == store else {
+                throw .corrupt(path: path, offset: 0, reason: "it belongs to another store")
+            }
         }
     }
 

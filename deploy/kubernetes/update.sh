@@ -33,11 +33,12 @@ check_links() {
 }
 
 # A damaged node may not start again, and replacing a pod may destroy the only good copy of some data.
+# Fails if a pod could not be asked.
 stop_at_findings() {
-    local pod findings
+    local pod health findings
     for pod in "$@"; do
-        findings=$(kube exec "$pod" --container vikdb -- vikdb health </dev/null 2>&1 | grep 'check failed:' || true)
-        if [ -n "$findings" ]; then
+        health=$(kube exec "$pod" --container vikdb -- sh -c 'vikdb health 2>&1 || true' </dev/null 2>&1) || return
+        if findings=$(grep 'check failed:' <<<"$health"); then
             printf 'Stopping the update, because of %s:\n%s\n' "$pod" "$findings" >&2
             exit 1
         fi
@@ -72,12 +73,17 @@ while true; do
                 progress="Waiting to replace $pod: $problem"
                 break
             fi
-            # A pod that is not ready may still run, and hold the last copy. One that has crashed reports nothing.
-            affected=("$pod")
             if [ "$ready" = True ]; then
-                read -ra affected <<<"$(kube get pods -l "$label" -o jsonpath='{.items[*].metadata.name}')"
+                names=$(kube get pods -l "$label" -o jsonpath='{.items[*].metadata.name}')
+                read -ra pods <<<"$names"
+                if ! stop_at_findings "${pods[@]}"; then
+                    progress="Waiting to replace $pod: not all pods could be asked for their health"
+                    break
+                fi
+            else
+                # It may still run, and hold the last copy. One that has crashed cannot be asked.
+                stop_at_findings "$pod" || true
             fi
-            stop_at_findings "${affected[@]}"
             if refusal=$(evict "$pod" 2>&1); then
                 progress="Replacing $pod"
                 break

@@ -71,6 +71,8 @@ package enum NodeInput: Sendable {
     indirect case checkSaved(StorageError?)
     /// The compress lane produced the last part of a backup.
     indirect case backupEnded(BackupPart, index: LogIndex, Caller<BackupOutcome>)
+    /// The snapshot lane met damage while it read a backup.
+    indirect case backupFailed(UInt64, FileDamage, Caller<BackupOutcome>)
     /// An operator's request. `forwards` is whether this node may forward it to the leader.
     indirect case administer(AdminRequest, forwards: Bool, stamp: AuthorizationStamp = .none, Caller<AdminOutcome>)
     /// A client's request for the status or metrics of the member with this name.

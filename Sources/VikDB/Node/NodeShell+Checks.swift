@@ -28,7 +28,7 @@ extension NodeShell {
     private func proposeCheckIfDue() {
         guard core.isLeader, options.checkInterval > .zero, hasAppliedOwnTerm else { return }
         let isProposed = checks.proposed > applied && checks.proposed <= core.lastIndex
-        guard !isProposed, checks.summary.result != .running else { return }
+        guard !isProposed, checks.hasRested(for: options.checkInterval, at: now) else { return }
         guard checkTime.duration(since: checks.own.record.endedAt) >= options.checkInterval else { return }
         _ = proposeCheck()
     }
@@ -65,7 +65,7 @@ extension NodeShell {
     /// Called once per round of housekeeping.
     func keepChecks() {
         guard phase == .running else { return }
-        checks.own.limitTimes(to: checkTime)
+        checks.own.limitEndTime(to: checkTime)
         checks.own.save()
         exchangeCheckReports()
         proposeCheckIfDue()

@@ -199,6 +199,9 @@ package final class NodeShell {
         case .backupEnded(let part, let index, let caller):
             backups.end(part.id)
             replies.append(.part(part, index: index), to: caller)
+        case .backupFailed(let id, let damage, let caller):
+            checks.own.note(damage)
+            backups.fail(id, at: damage, caller, &replies)
         case .administer(let request, let forwards, let stamp, let caller):
             administer(request, forwards: forwards, stamp, caller)
         case .report(let subject, let nodeName, let caller): requestReport(subject, of: nodeName, caller)

@@ -6,6 +6,8 @@ import VikWire
 struct CopyChecks {
     /// A member that has not reached a check's no-op after this time is not waited for.
     private static let catchUpTimeout: NodeDuration = .seconds(30)
+    /// Long enough for everybody who polls to see a result.
+    private static let maxRest: Duration = .seconds(5)
 
     var own: OwnChecks
     var peers = PeerChecks()
@@ -16,11 +18,18 @@ struct CopyChecks {
     private(set) var summary = CheckSummary()
     /// When the summary was first about its current index.
     private var summarySince: NodeInstant = .start
+    private var lastRunning: NodeInstant?
     private let events: CheckEvents
 
     init(own: OwnChecks, events: CheckEvents) {
         self.own = own
         self.events = events
+    }
+
+    /// Whether a scheduled check may replace the result of the last one.
+    func hasRested(for interval: Duration, at now: NodeInstant) -> Bool {
+        guard let lastRunning else { return true }
+        return Duration.seconds((now - lastRunning).seconds) >= min(interval, Self.maxRest)
     }
 
     /// Derives the summary again.
@@ -32,6 +41,7 @@ struct CopyChecks {
         let earlier = summary.difference
         summary = CheckSummary(
             members, at: index, awaitsLaggards: now - summarySince < Self.catchUpTimeout, earlier: earlier)
+        if summary.result == .running { lastRunning = now }
         if let difference = summary.difference, difference.index != earlier?.index { events.found(difference) }
     }
 }

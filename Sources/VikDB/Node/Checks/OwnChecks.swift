@@ -33,7 +33,8 @@ struct OwnChecks {
         record = savedRecord ?? CheckRecord(store: store, cluster: cluster, createdAt: time)
         applied = recovered.engine.appliedIndex
         worker = CheckWorker(recovered, identity)
-        fileSystem = recovered.fileSystem
+        // This one does not wait for a file descriptor.
+        fileSystem = recovered.fileSystem.uncached
         directory = recovered.directories[0]
         self.options = options
         self.lanes = lanes
@@ -84,10 +85,14 @@ struct OwnChecks {
         }
     }
 
+    mutating func note(_ damage: FileDamage) {
+        if record.results.add(damage) { events.found(damage) }
+    }
+
     /// - Returns: whether the check has ended.
     mutating func finish(_ step: CheckStep, at time: UnixTime) -> Bool {
         stepStart = nil
-        for damage in step.damage where record.results.add(damage) { events.found(damage) }
+        for damage in step.damage { note(damage) }
         if let hash = step.hash { record.results.digest = StateDigest(index: step.run.index, hash: hash) }
         guard let current = run, current.index == step.run.index else { return false }
         record.results.run = step.run
@@ -113,10 +118,7 @@ struct OwnChecks {
     }
 
     /// A time that the clock has not reached was read before the clock was set back, and would postpone all checks.
-    mutating func limitTimes(to time: UnixTime) {
-        record.endedAt = min(record.endedAt, time)
-        record.completedAt = min(record.completedAt, time)
-    }
+    mutating func limitEndTime(to time: UnixTime) { record.endedAt = min(record.endedAt, time) }
 
     /// Writes the record if more than the progress has changed. After a failure, only the next change tries again.
     mutating func save() {

@@ -15,6 +15,8 @@ struct BackupService {
     }
 
     private var current: Backup?
+    /// What the last failed backup could not read.
+    private var obstacle: FileDamage?
     /// For ids that are unique among the backups of this and earlier processes.
     private var random: SplitMix64
     private let options: NodeOptions
@@ -29,10 +31,16 @@ struct BackupService {
     }
 
     /// Begins a backup of the engine's current state.
+    ///
+    /// - Parameter knownDamage: the node's current findings.
     mutating func begin(
-        isStale: Bool, _ caller: Caller<BackupOutcome>, _ core: inout RaftCore, now: NodeInstant,
-        _ replies: inout ReplyBatch
+        isStale: Bool, _ caller: Caller<BackupOutcome>, _ core: inout RaftCore, knownDamage: [FileDamage],
+        now: NodeInstant, _ replies: inout ReplyBatch
     ) {
+        // A client moves on to another node only if it is rejected before the first part.
+        if let obstacle, knownDamage.contains(where: { $0.file == obstacle.file }) {
+            return replies.append(Self.rejection(for: obstacle), to: caller)
+        }
         guard current == nil else { return replies.append(.notServed(.backupUnderWay), to: caller) }
         let reader = lanes.engine.snapshotReader()
         guard let term = core.termOfEntry(at: reader.index), term > 0 else {
@@ -58,6 +66,8 @@ struct BackupService {
             do throws(StorageError) {
                 draft = try stream.next()
             } catch {
+                // Backups are scheduled, and would stop one damaged node after the other.
+                if let damage = FileDamage(error) { return .backupFailed(id, damage, caller) }
                 caller.deliver(.notServed(.failed("\(error)")))
                 throw error
             }
@@ -73,6 +83,18 @@ struct BackupService {
             }
             return nil
         }
+    }
+
+    mutating func fail(
+        _ id: UInt64, at damage: FileDamage, _ caller: Caller<BackupOutcome>, _ replies: inout ReplyBatch
+    ) {
+        obstacle = damage
+        end(id)
+        replies.append(Self.rejection(for: damage), to: caller)
+    }
+
+    private static func rejection(for damage: FileDamage) -> BackupOutcome {
+        .notServed(.notReady("its file \(damage.file) is damaged, so back up another node"))
     }
 
     /// Releases the backup's state on a lane, because that frees memory and removes files.

@@ -33,10 +33,12 @@ package struct ScrubFindings: Sendable {
             // A segment's header is also read with the segment before it.
             let isKnown = damage.contains { $0.file == found.file }
             if !isKnown, damage.count < CheckResults.maxDamagedFiles { damage.append(found) }
-        } else if obstacle == nil {
-            obstacle = error
+        } else {
+            addObstacle(error)
         }
     }
+
+    mutating func addObstacle(_ error: StorageError) { obstacle = obstacle ?? error }
 
     /// Reads a small file, and once more if that fails.
     mutating func verify(_ read: () throws(StorageError) -> Void) {

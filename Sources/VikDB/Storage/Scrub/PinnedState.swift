@@ -21,7 +21,11 @@ package struct PinnedState: Sendable {
     /// See ``StateHasher/next(targetBytes:)``.
     package func hash(bytes: Int) throws(StorageError) -> UInt64? { try hasher.next(targetBytes: bytes) }
 
-    package func holdsTooMuchMemory(of engine: Engine) -> Bool { engine.isShortOfMemory(because: [view]) }
+    package func holdsTooMuchMemory(of engine: Engine) -> Bool {
+        let current = engine.published.withLock { $0.state }
+        let addsMemory = ReadState.memtableBytes(of: [current, view.state]) > current.memtableBytes
+        return addsMemory && engine.isShortOfMemory(because: [view])
+    }
 
     /// Whether releasing it may free disk space.
     package func holdsMergedTables(of engine: Engine) -> Bool {

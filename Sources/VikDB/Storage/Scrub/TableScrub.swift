@@ -54,7 +54,7 @@ struct TableScrub: FileScrub {
         if error.isDamage || error.isNoSuchPath {
             engine.noteDamage(error, to: history)
         } else {
-            engine.published.withLock { $0.history.readError = error }
+            findings.addObstacle(error)
         }
     }
 }

@@ -50,6 +50,25 @@ def test_threads_of_a_forgotten_client_end_with_its_last_block(cluster, key, new
     eventually(lambda: not new_threads())
 
 
+@pytest.mark.parametrize("patch", ["", "from gevent import monkey; monkey.patch_all()"])
+def test_forgotten_clients_leave_no_descriptors_to_the_garbage_collector(cluster, key, program, patch):
+    source = f"""
+        {patch}
+        import gc, os, sys, time, vikdb
+        gc.disable()
+        def count():
+            return len(os.listdir("/proc/self/fd"))
+        vikdb.Client(sys.argv[2:], timeout=60).get(sys.argv[1])
+        before = count()
+        for _ in range(10):
+            with vikdb.Client(sys.argv[2:], timeout=60).lock(sys.argv[1]):
+                pass
+        while count() > before + 5:
+            time.sleep(0.05)
+        """
+    assert program(source, key, *cluster.endpoints).finish() == ""
+
+
 def test_a_program_without_descriptors_exits_normally_beside_idle_threads(cluster, key, program):
     source = """
         import contextlib, os, resource, sys, vikdb

@@ -88,7 +88,7 @@ class AsyncClient(Operations):
     def __del__(self) -> None:
         # A program that creates a client for each lock must not pile up idle threads.
         if hasattr(self, "_session"):
-            self._session.end_threads(waits=False)
+            self._session.abandon()
 
     def __repr__(self) -> str:
         return f"AsyncClient({[str(endpoint) for endpoint in self._session.router.settings.endpoints]})"

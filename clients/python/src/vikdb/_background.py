@@ -1,13 +1,14 @@
 """The client's own threads. Each starts on demand, and ends when it has been idle for a while."""
 
+import _socket
 import _thread
 import asyncio
 import atexit
 import contextlib
-import functools
 import os
 import selectors
 import threading
+import weakref
 from collections.abc import Callable
 from typing import Any, Generic, TypeVar
 
@@ -31,7 +32,7 @@ class LoopThread(Generic[K, V]):
 
     name: str
 
-    def __init__(self, close_connections: Callable[[], None]) -> None:
+    def __init__(self, close_connections: Callable[[], None] | None) -> None:
         self.users: dict[K, V] = {}
         self.is_over = False
         self._used_at = now()
@@ -42,12 +43,19 @@ class LoopThread(Generic[K, V]):
         except OSError as error:
             raise Unavailable(f"this process cannot start an event loop: raise its `ulimit -n` ({error})") from None
 
-    def start(self, starter: "OnDemand[Any]") -> None:
-        self._starter = starter
-        # A thread that wakes while the interpreter shuts down aborts a process that has no descriptor left.
-        self._close_at_exit = functools.partial(starter.close, waits=True)
-        atexit.register(self._close_at_exit)
-        self.thread = start_real_thread(self._work, self.name)
+    def start(self, mutex: _thread.RLock, idle_time: float) -> None:
+        self._mutex = mutex
+        self._idle_time = idle_time
+        self._thread = start_real_thread(self._work, self.name)
+        _processes[self] = os.getpid()
+
+    def end_when_idle(self, *, waits: bool) -> None:
+        """Waiting for that lets the program fork safely."""
+        self._idle_time = 0
+        if not self.users:
+            self.wake()
+            if waits and self._thread and self._thread is not threading.current_thread():
+                self._thread.join(MAX_SLEEP)
 
     def wake(self) -> None:
         call_on(self._loop, self._has_news.set)
@@ -55,7 +63,7 @@ class LoopThread(Generic[K, V]):
     def remove(self, user: K) -> None:
         self.users.pop(user, None)
         self._used_at = now()
-        if not self.users and not self._starter.idle_time:
+        if not self.users and not self._idle_time:
             self.wake()
 
     def _step(self) -> float:
@@ -70,25 +78,35 @@ class LoopThread(Generic[K, V]):
             try:
                 self._loop.run_until_complete(serving)
             except BaseException as error:
-                with self._starter.mutex:
+                with self._mutex:
                     self.is_over = True
                 self._fail(error)
-        atexit.unregister(self._close_at_exit)
 
     async def _serve(self) -> None:
         while not self.is_over:
             await wait_for_event(self._has_news, min(self._step(), MAX_SLEEP))
-            if self.users or now() < self._used_at + self._starter.idle_time:
+            if self.users or now() < self._used_at + self._idle_time:
                 continue
-            with self._starter.mutex:
+            with self._mutex:
                 self.is_over = not self.users
-                # gevent's sockets cannot outlive the thread that made them.
-                if self.is_over and uses_gevent():
+                # Nobody may close the client, and gevent's sockets cannot outlive the thread that made them.
+                if self.is_over and self._close_connections:
                     self._close_connections()
         others = asyncio.all_tasks() - {asyncio.current_task()}
         for task in others:
             task.cancel()
         await asyncio.gather(*others, return_exceptions=True)
+
+
+_processes = weakref.WeakKeyDictionary[LoopThread[Any, Any], int]()
+
+
+@atexit.register
+def _end_idle_threads() -> None:
+    """A thread that wakes while the interpreter shuts down aborts a process that has no descriptor left."""
+    for reference in _processes.keyrefs():
+        if (thread := reference()) and _processes[thread] == os.getpid():
+            thread.end_when_idle(waits=True)
 
 
 class OnDemand(Generic[T]):
@@ -100,28 +118,21 @@ class OnDemand(Generic[T]):
         self._mutexes: dict[int, _thread.RLock] = {}
         self._threads: dict[int, T] = {}
 
-    @property
-    def mutex(self) -> _thread.RLock:
-        """Keeps users from being added while a thread ends. Reentrant, because a signal handler may open a block."""
-        return self._mutexes.setdefault(os.getpid(), _thread.RLock())
-
     def use(self, add_user: Callable[[T], None]) -> T:
-        with self.mutex:
+        # It keeps users from being added while a thread ends. Reentrant, because a signal handler may open a block.
+        mutex = self._mutexes.setdefault(os.getpid(), _thread.RLock())
+        with mutex:
             thread = self._threads.get(os.getpid())
             if thread is None or thread.is_over:
                 thread = self._create()
-                thread.start(self)
+                thread.start(mutex, self.idle_time)
                 self._threads[os.getpid()] = thread
             add_user(thread)
             return thread
 
     def close(self, *, waits: bool) -> None:
-        """From now on, a thread ends as soon as it is idle. Waiting for that lets the program fork safely."""
-        self.idle_time = 0
-        if (current := self._threads.get(os.getpid())) and not current.users:
-            current.wake()
-            if waits and current.thread and current.thread is not threading.current_thread():
-                current.thread.join(MAX_SLEEP)
+        if thread := self._threads.get(os.getpid()):
+            thread.end_when_idle(waits=waits)
 
 
 def call_on(loop: asyncio.AbstractEventLoop, callback: Callable[..., None], *arguments: Any) -> None:
@@ -158,3 +169,10 @@ class BackgroundLoop(asyncio.SelectorEventLoop):
     def time(self) -> float:
         """Not `time.monotonic`, which a test may freeze. A timer from then would never fire once it has thawed."""
         return now()
+
+    def _make_self_pipe(self) -> None:
+        """Not gevent's sockets, which could not be closed once the thread that has created this loop has ended."""
+        self._ssock, self._csock = _socket.socketpair()
+        self._ssock.setblocking(False)
+        self._csock.setblocking(False)
+        self._add_reader(self._ssock.fileno(), self._read_from_self)  # type: ignore[attr-defined]

@@ -32,7 +32,7 @@ class Confirmer(LoopThread[Claim[S], tuple[asyncio.AbstractEventLoop, asyncio.Ev
         self._schedule = Schedule[S]()
         self._requests: dict[Batch[S], asyncio.Task[None]] = {}
         self._lost: set[Claim[S]] = set()
-        super().__init__(self._router.close)
+        super().__init__(self._router.close if uses_gevent() else None)
 
     def add(self, claim: Claim[S], is_lost: asyncio.Event) -> None:
         # Under gevent it cannot use the grant's connection, so it opens its own before descriptors can run out.

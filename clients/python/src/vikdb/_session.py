@@ -51,15 +51,18 @@ class Session:
     def track(self, watch: Stoppable) -> None:
         self._watches.add(weakref.ref(watch, self._watches.discard))
 
-    def end_threads(self, *, waits: bool) -> None:
+    def abandon(self) -> None:
+        """Its client is gone, but blocks that were created before may still begin."""
         for threads in (self.background, self.renewals, self.key_checks):
-            threads.close(waits=waits)
+            threads.idle_time = 0
+            threads.close(waits=False)
 
     def close(self) -> None:
         for reference in self._watches.copy():
             if watch := reference():
                 watch._stop()
-        self.end_threads(waits=True)
+        for threads in (self.background, self.renewals, self.key_checks):
+            threads.close(waits=self._is_blocking)
         self.router.close()
         self.block_router.close()
         if _sandbox.current:

@@ -43,7 +43,7 @@ def start_real_thread(work: Callable[[], None], name: str) -> threading.Thread |
 def _run_and_free_hub(work: Callable[[], None]) -> None:
     work()
     # Its descriptors would wait for the garbage collector. The public `get_hub` would create one, and can deadlock.
-    if hub := sys.modules["gevent.hub"]._get_hub():
+    if (hub := sys.modules["gevent.hub"]._get_hub()) is not None:
         hub.destroy()
 
 

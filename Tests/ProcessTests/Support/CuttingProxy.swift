@@ -166,11 +166,19 @@ private struct FrameWatch {
     }
 
     private static let headerBytes = 12
-    /// The header and the inspected part of the body. A dialler sends no shorter frame on a snapshot connection.
+    /// The header and the inspected part of the body.
     private static let headBytes = headerBytes + 24
     private var head = ByteBuffer()
     /// The bytes remaining in the current frame.
     private var rest = 0
+
+    /// Just the header, until that is complete.
+    private var frameBytes: Int {
+        guard head.readableBytes >= Self.headerBytes else { return Self.headerBytes }
+        return Self.headerBytes + Int(head.getInteger(at: 0, as: UInt32.self)!)
+    }
+
+    private var missingHeadBytes: Int { min(Self.headBytes, frameBytes) - head.readableBytes }
 
     /// - Parameter found: called for each frame whose head is completed by `bytes`.
     mutating func read(_ bytes: ByteBuffer, _ found: (Frame) -> Void) {
@@ -179,11 +187,10 @@ private struct FrameWatch {
             let skipped = min(rest, bytes.readableBytes)
             bytes.moveReaderIndex(forwardBy: skipped)
             rest -= skipped
-            guard var part = bytes.readSlice(length: min(Self.headBytes - head.readableBytes, bytes.readableBytes))
-            else { return }
+            guard var part = bytes.readSlice(length: min(missingHeadBytes, bytes.readableBytes)) else { return }
             head.writeBuffer(&part)
-            guard head.readableBytes == Self.headBytes else { return }
-            rest = Self.headerBytes + Int(head.getInteger(at: 0, as: UInt32.self)!) - Self.headBytes
+            guard missingHeadBytes == 0 else { continue }
+            rest = frameBytes - head.readableBytes
             let body = Self.headerBytes
             switch head.getInteger(at: 4, as: UInt8.self) {
             case 1 where head.getInteger(at: body + 20, as: UInt8.self) == 2: found(.helloForSnapshot)

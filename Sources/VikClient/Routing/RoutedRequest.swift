@@ -50,7 +50,7 @@ extension APIResponse {
     /// a proxy, or a node with lower limits, can reject a write that another node has applied.
     func settlesEarlierAttempts(of request: APIRequest) -> Bool {
         guard let rejection else { return status == 200 }
-        guard request.isRoutedByClient else { return status < 500 && status != 401 && status != 403 }
+        guard request.isRoutedByClient else { return status < 500 && ![401, 403, 413].contains(status) }
         let verdicts = ["precondition_failed", "lease_not_found", "key_not_found", "conflict"]
         return rejection.replayed == true || verdicts.contains(rejection.code)
     }

@@ -47,10 +47,10 @@ class LoopThread(Generic[K, V]):
         self._mutex = mutex
         self._idle_time = idle_time
         self._thread = start_real_thread(self._work, self.name)
-        _processes[self] = os.getpid()
+        _pid_by_thread[self] = os.getpid()
 
     def end_when_idle(self, *, waits: bool) -> None:
-        """Waiting for that lets the program fork safely."""
+        """`waits` joins a thread that is already idle, so that the program can fork safely."""
         self._idle_time = 0
         if not self.users:
             self.wake()
@@ -89,7 +89,7 @@ class LoopThread(Generic[K, V]):
                 continue
             with self._mutex:
                 self.is_over = not self.users
-                # Nobody may close the client, and gevent's sockets cannot outlive the thread that made them.
+                # The client might never be closed, and gevent's sockets cannot outlive the thread that made them.
                 if self.is_over and self._close_connections:
                     self._close_connections()
         others = asyncio.all_tasks() - {asyncio.current_task()}
@@ -98,14 +98,14 @@ class LoopThread(Generic[K, V]):
         await asyncio.gather(*others, return_exceptions=True)
 
 
-_processes = weakref.WeakKeyDictionary[LoopThread[Any, Any], int]()
+_pid_by_thread = weakref.WeakKeyDictionary[LoopThread[Any, Any], int]()
 
 
 @atexit.register
 def _end_idle_threads() -> None:
     """A thread that wakes while the interpreter shuts down aborts a process that has no descriptor left."""
-    for reference in _processes.keyrefs():
-        if (thread := reference()) and _processes[thread] == os.getpid():
+    for reference in _pid_by_thread.keyrefs():
+        if (thread := reference()) and _pid_by_thread[thread] == os.getpid():
             thread.end_when_idle(waits=True)
 
 

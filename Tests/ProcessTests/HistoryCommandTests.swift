@@ -55,6 +55,19 @@ extension ProcessTests {
             #expect(run.output == "0\n2000\n", "\(run.errors)")
         }
 
+        @Test func historyListsTouchesThatShortenALifetimeButNotRenewals() throws {
+            let node = try SingleNode()
+            defer { extendLifetime(node) }
+            let run = try CommandShell(node).run(
+                #"""
+                vikdb put k 1 >log; for ttl in 2h 3h 1h; do vikdb touch k -ttl $ttl -any-version >log; done
+                vikdb history k | sed -n 's/^  \([a-z ]*\) [0-9].*: /\1: /p'
+                vikdb history k -output json | grep -c '"touched":[1-9]'
+                """#)
+            let touch = "touched in version: set a time to live\n"
+            #expect(run.output == touch + touch + "version: put 1\n2\n", "\(run.errors)")
+        }
+
         @Test func diffIsUnifiedAndEscapesControlCharacters() throws {
             let node = try SingleNode()
             defer { extendLifetime(node) }

@@ -150,15 +150,15 @@ extension ProcessTests {
             #expect(run.output == "good\n0\n", "\(run.errors)")
         }
 
-        @Test func touchShowsInADiffButNotInHistoryAndItsTTLIsNamedByARevert() throws {
+        @Test func touchShowsInADiffAndItsTTLIsNamedByARevert() throws {
             let run = try run(
                 #"""
                 before=$(vikdb put k 1); vikdb touch k -ttl 1h -any-version >log
-                vikdb diff k -since $before | tail -1; vikdb history k -output json | wc -l
+                vikdb diff k -since $before | tail -1
                 vikdb undo k -since $before -yes >out
                 eval "$(printed 'take this back' out) -yes" | grep -c 'k  stays permanent'
                 """#)
-            #expect(run.output == "permanent before, with a time to live after\n1\n1\n", "\(run.errors)")
+            #expect(run.output == "permanent before, with a time to live after\n1\n", "\(run.errors)")
         }
 
         @Test(arguments: ["delete", "touch -ttl 10m -any-version"]) func keysThatArePassedOverAreNamed(mistake: String)

@@ -12,7 +12,8 @@ struct ListHistoryCommand: RemoteCommand {
               vikdb history -prefix config/ -deleted
 
             Changes are listed by key, newest first, with long values cut short; vikdb get KEY -at VERSION prints one \
-            in full. The exit status is 1 if there are none for the key.
+            in full. A touch is listed if it makes a permanent key expire, or another one expire sooner. In JSON it is \
+            a put with the field "touched". The exit status is 1 if there are no changes for the key.
 
             To remove a leaked secret, overwrite it and run vikdb history -forget. That erases the history of all keys \
             on all nodes, and needs an admin.
@@ -66,6 +67,7 @@ struct ListHistoryCommand: RemoteCommand {
     }
 
     private func list(_ db: VikClient) async throws {
+        let selection = isDeletedOnly ? selection : try await selection.comparingLifetimes(db)
         var left: Int = limit ?? .max
         var scan = try selection.revisions(db, since: since).pageSize(min(left, Self.pageItems))
         if isKeysOnly { scan = scan.keysOnly() }
@@ -91,6 +93,9 @@ struct ListHistoryCommand: RemoteCommand {
         if hasReachedBeginning, oldest > 0 {
             StandardError.warn("history", "this node's history begins at version \(oldest)")
         }
+        if !isDeletedOnly, !selection.comparesLifetimes {
+            StandardError.warn("history", "this node is too old to list touches")
+        }
         if lastKey == nil, selection.key != nil {
             throw CommandFailure("no changes to this key in history", status: ClusterStatus.notFound)
         }
@@ -99,6 +104,7 @@ struct ListHistoryCommand: RemoteCommand {
     private func line(of revision: VikClient.Revision) -> String {
         let head = "  " + Terminal.dim(revision.origin + ":")
         guard let value = revision.value else { return "\(head) \(Terminal.red("deleted"))" }
+        if revision.isTouch { return "\(head) set a time to live" }
         let verb = revision.expires ? "put, expiring" : "put"
         if isKeysOnly { return "\(head) \(verb)" }
         guard let text = value.printableText else { return "\(head) \(verb) (\(value.summary))" }

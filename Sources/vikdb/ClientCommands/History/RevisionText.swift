@@ -10,9 +10,12 @@ extension VikBytes {
 }
 
 extension VikClient.Revision {
+    /// A touch keeps the value and the version of an earlier put.
+    var isTouch: Bool { index != version }
+
     /// Which write this was, and who made it when.
     var origin: String {
-        var parts: [String] = [index == version ? "version \(version)" : "touched in version \(index)"]
+        var parts: [String] = [isTouch ? "touched in version \(index)" : "version \(version)"]
         if let timestamp { parts.append(timestamp) }
         if let author { parts.append("by \(author)") }
         return parts.map(LogText.escaped).joined(separator: ", ")
@@ -36,6 +39,7 @@ struct RevisionLine: Encodable {
     let time: String?
     let token: String?
     let expires: Bool?
+    let touched: UInt64?
     let before: Earlier?
 
     init(_ revision: VikClient.Revision, before: VikClient.Revision? = nil, hasValues: Bool) {
@@ -46,6 +50,7 @@ struct RevisionLine: Encodable {
         time = revision.timestamp
         token = revision.author
         expires = revision.expires ? true : nil
+        touched = revision.isTouch ? revision.index : nil
         self.before = before.map { earlier in
             Earlier(
                 value: hasValues ? earlier.value?.data : nil, version: earlier.version, time: earlier.timestamp,

@@ -137,7 +137,7 @@ final class UndoOutput {
         var lines = ["\(heading) Each command takes back that change and all later ones:"]
         for change in changes {
             let first = change.firstWrite
-            let verb = first.value == nil ? "deleted" : first.index == first.version ? "put" : "set a TTL on"
+            let verb = first.value == nil ? "deleted" : first.isTouch ? "set a TTL on" : "put"
             let otherCount = change.undoable.count - 1
             let others = otherCount > 0 ? " and \(Self.keys(otherCount)) more" : ""
             lines.append("  \(first.origin): \(verb) \(selection.text(of: first.key))\(others)")

@@ -54,6 +54,23 @@ extension ProcessTests {
                     """)
         }
 
+        @Test(arguments: ["", "-dry-run", "-partial"])
+        func filesThatAreNotUTF8AreNamedInOneWarning(flag: String) throws {
+            try expect(
+                #"""
+                printf 'caf\xe9' >d/latin; printf 'caf\xc3\xa9\0' >d/valid; printf 1 >d/$'\xe9'
+                changes d c/ \#(flag) | grep -c create; sed 's/[.].*\(409\).*/ \1/' errors
+                """#, prints: "3\nvikdb sync: not UTF-8: c/latin, c/\\xe9 409")
+        }
+
+        @Test func fileThatIsNotUTF8GetsNoWarningUnlessItIsWritten() throws {
+            try expect(
+                #"""
+                printf '\xe9' >d/kept; printf 1 >d/$'\xe9'; changes d c/ >log
+                rm d/$'\xe9'; printf 1 >d/new; status d c/ -delete; cat errors
+                """#, prints: "exit 0")
+        }
+
         @Test func namesAndValuesAreKeptByteForByte() throws {
             try expect(
                 #"""

@@ -16,6 +16,8 @@ struct SyncCommand: RemoteCommand {
             prints each changed key, never a value, and then the vikdb undo that takes it back. It needs the rights \
             read and write, and the undo also needs history.
 
+            It warns if it writes a name or value that is not UTF-8, because GET /raw/PREFIX then fails.
+
             A transaction holds 1000 changed keys and 8 MiB, unless the nodes are older or allow less. If \
             someone else changes one of these keys meanwhile, nothing is written and the exit status is 2. Other keys \
             are not guarded, so run pipelines that may overlap under vikdb lock.
@@ -61,6 +63,8 @@ struct SyncCommand: RemoteCommand {
         let plan = try await plan(from: directory, to: prefix, db)
         let output = SyncOutput(
             prefix: prefix, encoding: keys.keyEncoding, isJSON: format.isJSON, connection: cluster.shellArguments(db))
+        let written = plan.filter { $0.action != .delete }.map(\.name)
+        output.warnOfInvalidUTF8(in: try written.filter { try !directory.isUTF8($0) })
         let writer = SyncWriter(db: db, directory: directory, prefix: prefix, output: output)
         do {
             if !plan.isEmpty { try await carryOut(plan, writer) }

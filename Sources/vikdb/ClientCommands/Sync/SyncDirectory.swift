@@ -74,6 +74,12 @@ final class SyncDirectory {
         return value
     }
 
+    /// Whether both the name and the value of a file are valid UTF-8.
+    func isUTF8(_ name: [UInt8]) throws(CommandFailure) -> Bool {
+        guard String(validating: name, as: UTF8.self) != nil else { return false }
+        return try value(of: name).vikBytes.string != nil
+    }
+
     /// - Parameter folder: empty, or a relative path that ends with a slash.
     private func entries(of folder: [UInt8]) throws(CommandFailure) -> [[UInt8]] {
         let opened = openat(descriptor, Self.cString(folder.isEmpty ? Array(".".utf8) : folder), O_RDONLY | O_DIRECTORY)

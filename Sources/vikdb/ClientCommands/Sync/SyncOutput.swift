@@ -13,6 +13,8 @@ final class SyncOutput {
         let conflicts: Int
     }
 
+    private static let maxNamedKeys: Int = 5
+
     private let prefix: Data
     private let encoding: KeyEncoding
     private let isJSON: Bool
@@ -52,6 +54,18 @@ final class SyncOutput {
         for change in conflicts {
             StandardError.write(line: "vikdb sync: left alone \(encoding.text(of: prefix + change.name))")
         }
+    }
+
+    /// Such files are stored as they are, but one of them makes the whole folder unreadable as JSON.
+    func warnOfInvalidUTF8(in files: [[UInt8]]) {
+        guard !files.isEmpty else { return }
+        var keys = files.prefix(Self.maxNamedKeys).map { encoding.text(of: prefix + $0) }
+        if files.count > keys.count { keys.append("and \(files.count - keys.count) more") }
+        StandardError.warn(
+            "sync",
+            "not UTF-8: \(keys.joined(separator: ", ")). With such a name or value, reading \(encoding.text(of: prefix)) "
+                + "as a folder under /raw/ fails with 409 for everyone. Convert text to UTF-8, and keep binary files "
+                + "under another prefix")
     }
 
     /// A run that is killed prints no last line, and the next run's would not cover its writes.

@@ -76,6 +76,7 @@ extension ProcessTests {
 
             let text = TextFile.read(directory.path + page)
             #expect(text.hasPrefix("<!doctype html>") && text.contains("<polyline") && text.contains("16 clients"))
+            #expect(text.contains(/<h1>[\d,]+ commits\/s with/))
             #expect(text.contains("/&lt;b&gt;&amp;") && !text.contains("<b>&"))
             #expect(!text.contains("://") && !text.contains("<script") && !text.contains("url("))
 

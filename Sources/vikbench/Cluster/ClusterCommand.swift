@@ -62,7 +62,8 @@ struct ClusterCommand: ParsableCommand {
             max_ms, all_ms).
 
             --compare needs the same mode, load, value size, nodes and clients. It calls a difference clear if it \
-            exceeds the range of the runs on both sides, which is not a significance test.
+            exceeds the range of the runs on both sides, and is at least one unit of the last digit shown. That is not \
+            a significance test.
 
             Each run's keys are read before the next run, and finally each key on each node. Every get is \
             linearizable, and must return the last value that was acknowledged before it began, or that of an attempt \

@@ -30,9 +30,18 @@ struct ReportPage {
         return page.text
     }
 
+    /// With `--rate`, the throughput was given, so the result is the latency.
     private var headline: String {
-        let best = report.series.max { $0.medians.commitsPerSecond < $1.medians.commitsPerSecond }!
-        return "\(decimal(best.medians.commitsPerSecond, 0)) commits/s with \(clientsText(best.clients))"
+        guard report.plan.rate != nil else {
+            return throughput(of: report.series.max { $0.medians.commitsPerSecond < $1.medians.commitsPerSecond }!)
+        }
+        let best = report.series.min { $0.medians.latency.p99 < $1.medians.latency.p99 }!
+        let latency = best.medians.latency
+        return "Commit latency of \(duration(latency.p50)) (p99: \(duration(latency.p99))) at \(throughput(of: best))"
+    }
+
+    private func throughput(of series: Series) -> String {
+        "\(decimal(series.medians.commitsPerSecond, 0)) commits/s with \(clientsText(series.clients))"
     }
 
     private var header: Markup {
@@ -147,7 +156,7 @@ struct ReportPage {
         let groups = comparison.groups.map { group -> Markup in
             let rows = group.figures.map { figure -> Markup in
                 """
-                <tr class="\(figure.isLargerThanSpread == true ? "clear" : "")"><th scope="row">\(figure.name)</th>\
+                <tr class="\(figure.isClear == true ? "clear" : "")"><th scope="row">\(figure.name)</th>\
                 <td>\(figure.earlierText)</td><td>\(figure.nowText)</td><td>\(figure.ratioText)</td>\
                 <td>\(figure.verdict)</td></tr>
 

@@ -1,12 +1,12 @@
 /// One figure from both the earlier benchmark and the current one.
-struct ComparedFigure: Sendable {
+package struct ComparedFigure: Sendable {
     let name: String
     let decimals: Int
     private let earlier: [Double]
     private let now: [Double]
 
     /// Nil if one side does not have it.
-    fileprivate init?(_ name: String, _ decimals: Int, earlier: [Double], now: [Double]) {
+    package init?(_ name: String, _ decimals: Int, earlier: [Double], now: [Double]) {
         guard !earlier.isEmpty, !now.isEmpty else { return nil }
         self.name = name
         self.decimals = decimals
@@ -23,14 +23,16 @@ struct ComparedFigure: Sendable {
         return "\(grouped(hundredths / 100)).\(hundredths % 100 < 10 ? "0" : "")\(hundredths % 100)"
     }
 
-    /// Whether the medians differ by more than the range of the runs on either side. Nil if a side has only one run,
-    /// and therefore no range.
-    var isLargerThanSpread: Bool? {
+    /// Whether the medians differ by more than the range of the runs on either side, and by at least one unit of the
+    /// last digit shown. Nil if a side has only one run, and therefore no range.
+    package var isClear: Bool? {
         guard earlier.count > 1, now.count > 1 else { return nil }
-        return abs(median(now) - median(earlier)) > max(Self.spread(earlier), Self.spread(now))
+        let difference = abs(median(now) - median(earlier))
+        let resolution: Double = decimals > 0 ? 0.1 : 1
+        return difference >= resolution && difference > max(Self.spread(earlier), Self.spread(now))
     }
 
-    var verdict: String { isLargerThanSpread.map { $0 ? "yes" : "no" } ?? "?" }
+    var verdict: String { isClear.map { $0 ? "yes" : "no" } ?? "?" }
 
     private static func spread(_ values: [Double]) -> Double { values.max()! - values.min()! }
 }

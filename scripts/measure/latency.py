@@ -4,7 +4,8 @@
 The control appends and syncs each value to a file, while two more files get the same, and each 100 MiB are written
 again to three tables. Each run's longest pauses go to standard error, with the files that appeared around them.
 
-Needs `./vikdb`, an idle machine, and Debian's etcd-server, golang-go and golang-etcd-server-dev.
+It takes half an hour. Needs `./vikdb`, an idle machine, and Debian's etcd-server, golang-go and
+golang-etcd-server-dev.
 """
 import argparse
 import glob
@@ -16,6 +17,7 @@ import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 
+import rounds
 from cluster import ROOT, Cluster, end_at_signals, settle
 from etcd import etcd_cluster
 from peers import GOPATH, output_of, say
@@ -81,16 +83,7 @@ def show_pauses(samples: list[Sample], directory: str) -> None:
         samples = [sample for sample in samples if abs(sample[0] - due) > 1]
 
 
-def stolen_seconds() -> float:
-    """The CPU time that a hypervisor has withheld. More than a few percent makes a tail meaningless."""
-    with open("/proc/stat", encoding="ascii") as stat:
-        return int(stat.readline().split()[8]) / os.sysconf("SC_CLK_TCK")
-
-
-def measure(options: argparse.Namespace, side: str, size: int) -> dict[str, float]:
-    say(f"{side}, {size} bytes")
-    settle()
-    stolen_before = stolen_seconds()
+def measure(options: argparse.Namespace, side: str, size: int) -> rounds.Figures:
     if side == "control":
         samples = run_control(options, size)
     elif side == "etcd":
@@ -99,27 +92,28 @@ def measure(options: argparse.Namespace, side: str, size: int) -> dict[str, floa
         samples = run_cluster(options, "vikdb", Cluster(options.scratch, program=os.path.join(ROOT, side)), size)
     latencies = [latency for _, latency in samples]
     points = statistics.quantiles(latencies, n=1000)
-    stolen = 100 * (stolen_seconds() - stolen_before) / SECONDS[size] / (os.cpu_count() or 1)
-    return {"p50": points[499], "p99": points[989], "p99.9": points[998], "max": max(latencies), "steal, %": stolen}
+    return {"p50": points[499], "p99": points[989], "p99.9": points[998], "max": max(latencies)}
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("sides", nargs="*", default=["vikdb", "etcd", "control"], help="or the path of another vikdb")
-    parser.add_argument("--runs", type=int, default=3)
+    parser.add_argument("--runs", type=int, default=rounds.MIN_ROUNDS, help="number of rounds; default: %(default)s")
     parser.add_argument("--sizes", type=int, nargs="+", choices=SECONDS, default=SECONDS)
     parser.add_argument("--etcd", default="etcd", metavar="PROGRAM")
     parser.add_argument("--dir", help="where the files go")
     options = parser.parse_args()
+    if options.runs < 1:
+        parser.error("--runs must be at least 1")
     end_at_signals()
     with tempfile.TemporaryDirectory(prefix="vik-latency-", dir=options.dir) as options.scratch:
         options.client = f"{options.scratch}/steady-puts"
         output_of(["go", "build", "-o", options.client, f"{ROOT}/scripts/measure/steady-puts.go"], GO111MODULE="off",
                   GOPATH=GOPATH, GOCACHE=os.environ.get("GOCACHE", f"{options.scratch}/go-cache"))
-        results: dict[str, dict[str, list[dict[str, float]]]] = {}
-        for size in list(options.sizes) * options.runs:
-            for side in options.sides:
-                results.setdefault(f"{size} bytes", {}).setdefault(side, []).append(measure(options, side, size))
+        sizes = {f"{size} bytes": size for size in options.sizes}
+        results = rounds.take_turns(
+            options.runs, sizes, options.sides, lambda work, side: measure(options, side, sizes[work]), settle)
+        print(rounds.describe(options.runs))
         print_results(f"Latency at {RATE} puts per second, ms", results)
 
 

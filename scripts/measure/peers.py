@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Compares VikDB with other systems on this machine, in alternating runs, and prints a Markdown table for each part:
+"""Compares VikDB with other systems on this machine, in alternating rounds, and prints a Markdown table for each part:
   commits   in-process commits with 1 to 1,000 clients; one client is compared with floor.c
   tails     in-process tail latency, in an open loop at 70 % of the peak of 64 clients
   puts      HTTP puts with 1, 32 and 256 connections on three nodes, against etcd's JSON gateway and its gRPC
@@ -11,7 +11,7 @@ CPU time is per operation, summed over all nodes and any in-process clients. Oth
 because they differ: wrk for HTTP, and etcd's Go client, with that many requests on one connection, for gRPC.
 
     make build
-    scripts/measure/peers.py                        about a quarter of an hour, the median of 3 runs
+    scripts/measure/peers.py                        about 40 minutes, in 7 rounds
     scripts/measure/peers.py --long --storage       all parts
     scripts/measure/peers.py --compare ../earlier   also measures `vikdb` and `vikbench` from that directory
     scripts/measure/peers.py --etcd ~/etcd/etcd     measures that etcd instead of the one on the PATH
@@ -31,6 +31,7 @@ import sys
 import tempfile
 
 import load
+import rounds
 from cluster import ROOT, Cluster, end_at_signals, settle
 from etcd import etcd_cluster
 from table import print_head, print_results, print_row
@@ -104,17 +105,7 @@ def figures(report, *latencies):
 
 
 def take_turns(options, works, sides, measure):
-    """The figures of all runs, by work and side. The sides run back to back, in alternating order."""
-    results = {work: {side: [] for side in sides} for work in works}
-    for run in range(options.runs):
-        for work in works:
-            for side in sides if run % 2 == 0 else reversed(sides):
-                if not options.quick:
-                    settle()
-                if sample := measure(work, side):
-                    results[work][side].append(sample)
-                    say(f"run {run + 1}: {work}, {side}: {sample['a second']:,.0f} per second")
-    return results
+    return rounds.take_turns(options.runs, works, sides, measure, settle=(lambda: None) if options.quick else settle)
 
 
 def floor_program(options):
@@ -253,8 +244,8 @@ def print_facts(options):
           f"{machine['system']}")
     print(f"- {machine['file_system']}, fdatasync of 4 KiB: p50 {report['fdatasync_us_p50']:.0f} us")
     print_programs(options)
-    print(f"- Median{' (lowest to highest)' * (options.runs > 1)} of {options.runs} run{'s' * (options.runs > 1)}; "
-          "values of 256 bytes")
+    print("- Values of 256 bytes")
+    print(rounds.describe(options.runs))
     if options.shorter > 1:
         print("- **Too short to be quoted**: `--quick`")
     sys.stdout.flush()
@@ -273,7 +264,7 @@ def print_programs(options):
 def parse():
     parser = argparse.ArgumentParser(
         description=__doc__.split("\n\n", maxsplit=1)[0], formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--runs", type=int, default=3)
+    parser.add_argument("--runs", type=int, default=rounds.MIN_ROUNDS, help="number of rounds; default: %(default)s")
     parser.add_argument("--seconds", type=int, default=4, help="duration of each run over HTTP or gRPC")
     parser.add_argument("--long", action="store_true", help="also measure new keys, which takes minutes")
     parser.add_argument("--storage", action="store_true", help="also run scripts/compare-storage.sh")

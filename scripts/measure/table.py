@@ -1,10 +1,12 @@
 """Markdown tables for the scripts in this directory.
 
 `results[work][side]` is a list with one dictionary per run, keyed by the figure's name. The first side is compared with
-each of the others.
+each of the others, run by run.
 """
 import statistics
 import sys
+
+from rounds import STEAL
 
 
 def number(value):
@@ -24,9 +26,17 @@ def cell(runs, figure):
 
 
 def ratio(runs, others, figure):
-    """Empty if either side lacks the figure."""
-    pair = [values(side, figure) for side in (runs, others)]
-    return f"{statistics.median(pair[0]) / statistics.median(pair[1]):.2f}" if all(pair) else ""
+    """The median and range of each round's ratio. Empty unless both sides have the figure in every round."""
+    ours, theirs = values(runs, figure), values(others, figure)
+    is_complete = 0 < len(runs) == len(ours) == len(theirs)
+    if figure == STEAL or not is_complete or 0 in theirs:
+        return ""
+    ratios = [one / other for one, other in zip(ours, theirs)]
+    text = f"{statistics.median(ratios):.2f}"
+    if len(ratios) == 1:
+        return text
+    text += f" ({min(ratios):.2f} to {max(ratios):.2f})"
+    return f"no clear difference: {text}" if min(ratios) <= 1 <= max(ratios) else text
 
 
 def print_row(cells):

@@ -113,7 +113,7 @@ def run_case(page, node, prefix, case):
     planned = current_index(node)
     carry_out_plan(page)
     page.wait("#history-notice", "Undid the changes")
-    expect(page.count("#history-list li"), case["conflicts"])
+    expect(page.count("#history-list li"), case["conflicts"] + case["plan"].get("leave", 0))
     expect_state(node, prefix, case["undone"])
     if "transactions" in case:
         query = f"prefix={prefix.decode()}&since={planned}&keys_only=true&limit=10000"
@@ -169,6 +169,33 @@ def shows_values_as_they_scroll_into_view(page, cluster):
     show_plan(page, since, "too much for the page")
     expect(f"vikdb undo -prefix undo/many/ -since {since} " in page.text("#history-notice code"), True)
     expect(page.is_seen("#history-action"), False)
+
+
+def warns_of_a_permanent_key_that_will_still_expire(page, cluster):
+    node = cluster.nodes[0]
+    prefix = b"undo/expiring/"
+    write(node, prefix, [{"key": "z", "value": "old"}])
+    since = overwrite(node, prefix, 999)
+    write(node, prefix, [{"key": "z", "value": "new", "ttl": 600}])
+    open_dialog(page, prefix.decode())
+    warning = "1 key with a permanent value then will still expire"
+    show_plan(page, since, warning)
+    expect(page.text("#history-list h3"), "leave undo/expiring/z")
+    carry_out_plan(page)
+    page.wait("#history-notice", f"Undid the changes to 999 keys. {warning}")
+    expect(page.texts("#history-list h3"), ["leave undo/expiring/z"])
+
+
+def history_shows_a_touch_and_restores_the_permanent_value(page, cluster):
+    node = cluster.nodes[0]
+    write(node, b"undo/touched", [{"key": "", "value": "v"}, {"key": "", "value": "v", "touch": True, "ttl": 600}])
+    page.load()
+    page.open_key("undo/touched")
+    page.browser.click("#show-history")
+    eventually(lambda: [title.split(",")[0] for title in page.texts("#history-list h3")], ["TTL set", "Put"])
+    page.press("#history-list", "Restore")
+    page.wait("#notice", "Saved.")
+    expect_state(node, b"undo/touched", [{"key": "", "value": "v"}])
 
 
 def a_rejected_undo_has_changed_nothing(page, cluster):
@@ -352,6 +379,7 @@ def works_with_a_small_range_limit(page, cluster):
 
 STEPS = [
     agrees_with_the_command, shows_the_command_before_several_transactions, shows_values_as_they_scroll_into_view,
+    warns_of_a_permanent_key_that_will_still_expire, history_shows_a_touch_and_restores_the_permanent_value,
     a_rejected_undo_has_changed_nothing, continues_without_history, lists_the_latest_changes,
     says_that_later_changes_were_passed_over,
     finds_the_latest_of_many_old_changes, the_search_for_changes_is_limited, rejects_a_time_before_the_cluster_began,

@@ -12,8 +12,11 @@ import { count, sentence, size, whole } from './words.js';
 /**
  * @typedef {import('./history-dialog.js').Revision} Revision
  * @typedef {{ prefix: Uint8Array, written: () => void }} Folder
- * @typedef {{ writer: UndoWriter, isReversal: boolean, keptPermanent?: { key: string }[] }} Undo `isReversal` is set
- *     if it takes another undo back
+ * @typedef {object} Undo
+ * @property {UndoWriter} writer
+ * @property {boolean} isReversal whether it takes another undo back
+ * @property {{ key: string }[]} [keptPermanent]
+ * @property {Revision[]} [leftToExpire] the keys that were permanent, and that only the user can restore
  */
 
 /** The plan is kept in memory and listed in full; `vikdb undo` has no such limits. */
@@ -116,24 +119,42 @@ async function showPlan(folder) {
     dialog.clear();
     const plan = await readPlan(folder.prefix, pointOf(field.value.trim()));
     if (!plan) return;
-    plan.changes.forEach(showPlannedChange);
+    const leftToExpire = plan.changes.filter(isLeftToExpire);
+    // These need the user's attention, so they come first.
+    leftToExpire.forEach(showPlannedChange);
+    plan.changes.filter((change) => !isLeftToExpire(change)).forEach(showPlannedChange);
     const written = plan.changes.filter((change) => !reasons.has(dialog.undoActionOf(change)));
     const writer = new UndoWriter(written.map(stepOf));
     latest.open = writer.keyCount === 0;
     if (writer.keyCount === 0) {
-        if (plan.changes.length > 0) warn(dialog.notice, 'None of these changes can be undone.');
+        const text = `None of these changes can be undone.${expiryWarning(leftToExpire)}`;
+        if (plan.changes.length > 0) warn(dialog.notice, text);
         else notify(dialog.notice, `Nothing to undo since version ${plan.since}.`);
         return;
     }
-    const text = 'This is the plan. Nothing has been changed yet.';
+    const text = `This is the plan. Nothing has been changed yet.${expiryWarning(leftToExpire)}`;
     if (writer.transactionsLeft === 1) {
-        notify(dialog.notice, text);
+        const show = leftToExpire.length > 0 ? warn : notify;
+        show(dialog.notice, text);
     } else {
         warn(dialog.notice, `${text} It takes ${writer.transactionsLeft} transactions. If this page is closed before `
             + 'the last one, the undo may be impossible to finish. To rule that out, use this command instead:');
         showCommand(folder.prefix, plan.since);
     }
-    dialog.offer(`Undo ${count(writer.keyCount, 'key')}`, () => run(folder, { writer, isReversal: false }));
+    const undo = { writer, isReversal: false, leftToExpire };
+    dialog.offer(`Undo ${count(writer.keyCount, 'key')}`, () => run(folder, undo));
+}
+
+/** @param {Revision} change */
+const isLeftToExpire = (change) => dialog.undoActionOf(change) === 'leave';
+
+/**
+ * @param {Revision[]} leftToExpire
+ * @returns a sentence to append to a notice, or nothing
+ */
+function expiryWarning(leftToExpire) {
+    if (leftToExpire.length === 0) return '';
+    return ` ${count(leftToExpire.length, 'key')} with a permanent value then will still expire; see below.`;
 }
 
 /**
@@ -229,7 +250,7 @@ async function run(folder, undo) {
  * @param {Undo} undo
  */
 async function write(folder, undo) {
-    const { writer } = undo;
+    const { writer, leftToExpire = [] } = undo;
     const name = toPath(folder.prefix);
     unfinished.set(name, undo);
     try {
@@ -244,6 +265,7 @@ async function write(folder, undo) {
         return;
     }
     unfinished.delete(name);
+    leftToExpire.forEach(showPlannedChange);
     for (const { key } of writer.conflicts) {
         dialog.addRow(escaped(fromBase64(key)), 'changed meanwhile, and was left alone');
     }
@@ -251,8 +273,8 @@ async function write(folder, undo) {
         dialog.addRow(escaped(fromBase64(key)), 'stays permanent: its TTL cannot be restored');
     }
     const verb = undo.isReversal ? 'Took back the undo of' : 'Undid the changes to';
-    const show = writer.conflicts.length > 0 ? warn : notify;
-    show(dialog.notice, `${verb} ${count(writer.writtenCount, 'key')}.`);
+    const show = writer.conflicts.length > 0 || leftToExpire.length > 0 ? warn : notify;
+    show(dialog.notice, `${verb} ${count(writer.writtenCount, 'key')}.${expiryWarning(leftToExpire)}`);
     offerReversal(folder, undo);
 }
 

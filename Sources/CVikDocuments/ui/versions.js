@@ -21,6 +21,10 @@ export function showVersions(key, restore) {
     dialog.open(`History of ${escaped(key)}`);
     /** @type {(revision: Revision, before: Revision | undefined, oldest: number) => void} */
     const show = (revision, before, oldest) => {
+        if (revision.touched !== undefined) {
+            dialog.addRow(`TTL set, ${dialog.originOf(revision)}`, '');
+            return;
+        }
         const value = fromBase64(revision.value ?? '');
         const isNewest = dialog.list.childElementCount === 0;
         // A lock or a session must not come back.
@@ -45,7 +49,7 @@ export function showVersions(key, restore) {
         notify(dialog.notice, `${count(dialog.list.childElementCount, 'change')}. ${dialog.reachOf(page)}.`);
         if (next_path) dialog.offer('Show more', () => load(next_path, items.slice(-1)));
     };
-    load(`history?key=${toPath(key)}&encoding=base64&limit=${versionsPerPage}`, []);
+    load(`history?key=${toPath(key)}&encoding=base64&lifetimes=true&limit=${versionsPerPage}`, []);
 }
 
 /**

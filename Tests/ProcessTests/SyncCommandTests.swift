@@ -63,6 +63,15 @@ extension ProcessTests {
                 """#, prints: "3\nvikdb sync: not UTF-8: c/latin, c/\\xe9 409")
         }
 
+        @Test(.needs(.curl)) func folderIsReadableAgainAfterFollowingTheWarning() throws {
+            try expect(
+                #"""
+                folder() { curl -s -o /dev/null -w '%{http_code}\n' $VIKDB_ENDPOINTS/raw/c/; }
+                printf 1 >d/text; printf '\xff' >d/binary; changes d c/ >log; folder
+                rm d/binary; status d c/ $(sed -n 's/.*sync with \([-a-z]*\).*/\1/p' errors); folder
+                """#, prints: "409\nexit 0\n200")
+        }
+
         @Test func fileThatIsNotUTF8GetsNoWarningUnlessItIsWritten() throws {
             try expect(
                 #"""

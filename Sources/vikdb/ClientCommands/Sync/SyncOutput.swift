@@ -65,7 +65,7 @@ final class SyncOutput {
             "sync",
             "not UTF-8: \(keys.joined(separator: ", ")). With such a name or value, reading \(encoding.text(of: prefix)) "
                 + "as a folder under /raw/ fails with 409 for everyone. Convert text to UTF-8, and keep binary files "
-                + "under another prefix")
+                + "under another prefix. If you move or rename a file, sync with -delete, or its old key stays")
     }
 
     /// A run that is killed prints no last line, and the next run's would not cover its writes.

@@ -118,16 +118,19 @@ struct ClusterCompletion {
         try update { $0.isSecured = false }
         let admin = try await createAdminToken(db)
         try await db.setTokenMode(.enforce)
-        // Only now is it too late for anybody else to add one.
+        // Only now is it too late for anybody else to add one. Tokens and keys may also come from a restored backup.
         for token in try await db.tokens() where token.name != admin {
             warnings.append(
-                "the access token \(token.name) (\(token.rights.joined(separator: ", "))) was created while the cluster "
-                    + "was open. Unless it is yours, run: vikdb token delete \(token.name.shellQuoted)")
+                "the access token \(token.name) (\(token.rights.joined(separator: ", "))) exists already, and any "
+                    + "client can create one in an open cluster. Unless it is yours, run: "
+                    + "vikdb token delete \(token.name.shellQuoted)")
         }
         let hasKeys = try await db.scan().keysOnly().pageSize(1).contains { _ in true }
         try update { $0.isSecured = true }
         let keys =
-            hasKeys ? "The cluster has keys already, which any client could have written." : "The cluster has no keys."
+            hasKeys
+            ? "The cluster has keys already. Check that they are yours, since any client can write to an open cluster."
+            : "The cluster has no keys."
         try StandardOutput.write(line: "Created the admin token, and enforced access tokens. \(keys)")
     }
 

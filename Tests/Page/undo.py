@@ -178,7 +178,7 @@ def warns_of_a_permanent_key_that_will_still_expire(page, cluster):
     since = overwrite(node, prefix, 999)
     write(node, prefix, [{"key": "z", "value": "new", "ttl": 600}])
     open_dialog(page, prefix.decode())
-    warning = "1 key with a permanent value then will still expire"
+    warning = "1 formerly permanent key will still expire"
     show_plan(page, since, warning)
     expect(page.text("#history-list h3"), "leave undo/expiring/z")
     carry_out_plan(page)

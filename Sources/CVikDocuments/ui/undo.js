@@ -154,7 +154,7 @@ const isLeftToExpire = (change) => dialog.undoActionOf(change) === 'leave';
  */
 function expiryWarning(leftToExpire) {
     if (leftToExpire.length === 0) return '';
-    return ` ${count(leftToExpire.length, 'key')} with a permanent value then will still expire; see below.`;
+    return ` ${count(leftToExpire.length, 'formerly permanent key')} will still expire; see below.`;
 }
 
 /**

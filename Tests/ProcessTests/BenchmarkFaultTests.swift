@@ -66,7 +66,8 @@ extension ProcessTests {
             #expect(run.errors.contains(/\nverified: .*failed attempts .*connection refused: .*\n$/), "\(run.errors)")
             let page = TextFile.read(shell.path("page.html"))
             #expect(page.contains("connection refused: ") && page.contains("<rect class=\"trouble\""))
-            #expect(page.contains(/<h1>Commit latency of [\d.,]+ .?s \(p99: [\d.,]+ .?s\) at [\d,]+ commits/))
+            let leadsWithLatency = page.contains(/<h1>Commit latency of [\d.,]+ .?s \(p99: [\d.,]+ .?s\) at \d/)
+            #expect(leadsWithLatency == !page.contains("reached only"))
             let later = try shell.run(Self.benchmark + "--rate 100 --ops 5 --compare run.out")
             #expect(later.errors.contains(/\ncause: connection refused +[1-9][\d,]* +0\b/), "\(later.errors)")
         }

@@ -30,9 +30,10 @@ struct ReportPage {
         return page.text
     }
 
-    /// With `--rate`, the throughput was given, so the result is the latency.
+    /// With `--rate`, the throughput was given, so the result is the latency. If the cluster fell short of that rate,
+    /// the latency measures only the backlog.
     private var headline: String {
-        guard report.plan.rate != nil else {
+        guard report.plan.rate != nil, report.rateWarning == nil else {
             return throughput(of: report.series.max { $0.medians.commitsPerSecond < $1.medians.commitsPerSecond }!)
         }
         let best = report.series.min { $0.medians.latency.p99 < $1.medians.latency.p99 }!

@@ -101,7 +101,9 @@ struct Comparison: Sendable {
 
     /// Notes that explain the comparison.
     var notes: [String] {
-        let legend = "clear: the medians differ by more than the range of the runs on either side; ?: only one run"
+        let legend =
+            "clear: the medians differ by more than the range of the runs on either side, and by at least one in the "
+            + "last digit; ?: only one run"
         let machine = otherMachine.map { "the earlier report is from a different machine or system: \($0.summary)" }
         let problem = earlier.problem.map { "the earlier benchmark was not verified: \($0)" }
         return [legend, machine, problem].compactMap { $0 }

@@ -63,7 +63,8 @@ extension Report {
         return "fdatasync is too fast for a real disk: choose another directory with --dir"
     }
 
-    private var rateWarning: String? {
+    /// Nil unless a run fell short of `--rate`.
+    var rateWarning: String? {
         let unbroken = runs.filter { $0.stopReason == nil || $0.isInterrupted }
         let slowest = unbroken.min { $0.operationsPerSecond < $1.operationsPerSecond }
         return slowest.flatMap(plan.shortfall).map { "warning: \(runs.count == 1 ? "the" : "the slowest") run \($0)" }

@@ -135,6 +135,9 @@ if [ ${#packages[@]} -gt 0 ] && ! install_packages "required packages" "${packag
     echo "Please install the missing packages, then try again. On Debian: apt-get install ${packages[*]}" >&2
     exit 1
 fi
+if [[ $task =~ ^(run|build)$ ]] && ! has_program pkg-config; then
+    echo "Without pkg-config, SwiftPM suggests installing zlib, libdeflate and OpenSSL. You have them: ignore that."
+fi
 [ ${#optional_packages[@]} -gt 0 ] || exit 0
 if ! install_packages "optional packages (Ctrl-D at a password prompt skips them)" "${optional_packages[@]}"; then
     echo "Some tests will be skipped. They need what Debian calls ${optional_packages[*]}." >&2

@@ -63,7 +63,7 @@ extension ProcessTests {
                 """#, prints: "3\nvikdb sync: not UTF-8: c/latin, c/\\xe9 409")
         }
 
-        @Test(.needs(.curl)) func folderIsReadableAgainAfterFollowingTheWarning() throws {
+        @Test(.needs(.curl)) func flagNamedInTheUTF8WarningMakesTheFolderReadableAgain() throws {
             try expect(
                 #"""
                 folder() { curl -s -o /dev/null -w '%{http_code}\n' $VIKDB_ENDPOINTS/raw/c/; }

@@ -45,7 +45,8 @@ extension ProcessTests {
                 Program.vikbench,
                 ["--nodes", "3", "--ops", "2000", "--dir", directory.path, "--json", json])
             #expect(run.exit == .code(0), "\(run.errors)")
-            #expect(run.output.contains("commits/s"))
+            // The rate and the latencies are a paragraph of their own.
+            #expect(run.output.contains(/\n\ncommits\/s .*\n(latency .*\n){6}\n/), "\(run.output)")
             #expect(run.output.contains("verified: all"))
             let figures = try Figures(json: json)
             #expect(figures.verified)

@@ -11,25 +11,34 @@ struct ClusterCommand: ParsableCommand {
         commandName: "vikbench",
         abstract: "Measures how fast a VikDB cluster commits writes, then reads every acknowledged key back.",
         discussion: """
+              vikbench --nodes 3 --ops 100000
+              vikbench --processes --clients 1,64 --runs 5 --report report.html
+              vikbench --target http://db1:8080 --rate 500 --duration 30s
+
             By default the nodes run in this process, with real files and loopback TCP, and clients call the leader \
-            directly. With --processes or --target, each client sends PUT /kv/:key over its own connection (check \
-            ulimit -Hn). Temporary files are removed on exit. To measure only the log and the engine, see vikbench \
-            storage --help.
+            directly. With --processes or --target, each client sends PUT /kv/:key over its own connection, so ulimit \
+            -Hn must exceed the number of clients. Temporary files are removed on exit. To measure only the log and \
+            the engine, see vikbench storage --help.
 
-            Only --target selects a running cluster, never VIKDB_ENDPOINTS; TLS and tokens are set as for vikdb. The \
-            keys go into a folder under --prefix and remain, so vikbench prints the command that deletes them. The \
-            load uses up the cluster's history. Requests go only to these addresses. A follower forwards puts that \
-            have a token, or whose leader is not listed, so list all nodes and the leader first.
+            To measure a running cluster, list all its nodes in --target, with the leader first. vikbench sends \
+            requests only to those addresses, and ignores VIKDB_ENDPOINTS. Set TLS and access tokens as for vikdb. If \
+            the first node is a follower, it may forward the puts, which makes them slower.
 
-            A closed loop slows down with the cluster. With --rate, latency counts from when an operation was due, so \
-            pauses show in full; use enough clients for all pending operations. A failed operation is retried until \
-            --timeout, and its latency includes all attempts. The benchmark stops if nothing succeeds in that time, or \
-            at an error that will not pass, such as a full disk. Then, and after a signal, it reports its runs so \
-            far as not verified. A first signal during a run ends its load, and the keys are still read back. Clients \
-            leave a node that has responded to none of them for 2.5 s, if there is another.
+            The keys that vikbench writes to such a cluster stay there, under --prefix, and it prints the command that \
+            deletes them. Its writes also push older changes out of the cluster's history.
 
-            With --reads, each client reads keys that it has written, half the time the latest one, at the node that \
-            takes the puts. Figures per commit then include the cost of the gets.
+            By default, each client starts its next operation when the previous one has completed, so a pause of the \
+            cluster delays only a few operations. With --rate, operations are due at fixed times, and latency counts \
+            from then, so it shows pauses in full. Use enough --clients for all the operations that may be pending at \
+            once.
+
+            A failed operation is retried until --timeout, and its latency includes all attempts. Clients move to \
+            another node if theirs has not responded for 2.5 s. The benchmark stops if nothing succeeds within \
+            --timeout, or at a lasting error such as a full disk. It then reports the runs so far as not verified. So \
+            it does after Ctrl-C, although the first Ctrl-C still lets it read the keys back.
+
+            With --reads, each client also reads keys that it has written, at the node that takes the puts. Half of \
+            those gets read its latest key. Figures per commit then include the cost of the gets.
 
             Figures, by JSON name (latencies are in microseconds):
 
@@ -52,10 +61,10 @@ struct ClusterCommand: ParsableCommand {
               wrong_gets                wrong values in and between the runs
               problem, interrupted      why the benchmark is not verified
 
-            Leader figures are omitted if the leader changed, node figures if a node died, and node and disk figures \
-            with --target. The JSON report has medians and summed counts at the top level and each run in "runs"; with \
-            several client counts, both move into "series". It also records "settings", "machine", "version" and \
-            "date".
+            Figures about the leader are omitted if the leader changed, and figures about the nodes if a node died. \
+            With --target, there are no figures about the nodes or the disk. The JSON report has medians and summed \
+            counts at the top level and each run in "runs"; with several client counts, "series" has an entry of that \
+            form for each count. It also records "settings", "machine", "version" and "date".
 
             With --kill-leader, 64 clients put at --rate (default: 200) while the leader is killed at a random \
             moment and then restarted. The times, which include finding the new leader, are in "failover" (median_ms, \
@@ -65,9 +74,10 @@ struct ClusterCommand: ParsableCommand {
             exceeds the range of the runs on both sides, and is at least one unit of the last digit shown. That is not \
             a significance test.
 
-            Each run's keys are read before the next run, and finally each key on each node. Every get is \
-            linearizable, and must return the last value that was acknowledged before it began, or that of an attempt \
-            with an unknown outcome, which may land late. \
+            After each run, vikbench reads that run's keys back, and at the end it reads every key from every node. A \
+            get must return the last value that was acknowledged before the get began. It may also return the value of \
+            a put whose outcome was unknown, because such a put can take effect late.
+
             The exit status is 0 if every node was checked and every get was correct, 64 for an invalid flag, 128 plus \
             the number of a signal, and 1 otherwise.
             """, version: Main.version)

@@ -14,7 +14,10 @@ struct FigureRow: Sendable {
     func text(_ value: Double) -> String { decimal(value, decimals) }
 
     /// All rows, in display order.
-    static let all: [FigureRow] =
+    static let all: [FigureRow] = results + details
+
+    /// What clients see: rates and latencies.
+    static let results: [FigureRow] =
         [
             FigureRow("commits/s", 0) { $0.commitsPerSecond },
             FigureRow("latency mean, us", 0) { $0.latency.mean },
@@ -30,8 +33,11 @@ struct FigureRow: Sendable {
             FigureRow("get latency p99, us", 0) { $0.gets?.latency.p99 },
             FigureRow("get latency p99.9, us", 0) { $0.gets?.latency.p999 },
             FigureRow("get latency max, us", 0) { $0.gets?.latency.max },
-            FigureRow("time at the leader, mean, us", 0) { $0.leaderTime },
         ]
+
+    /// What explains the results: where the time went, and what a commit cost.
+    static let details: [FigureRow] =
+        [FigureRow("time at the leader, mean, us", 0) { $0.leaderTime }]
         + Stage.allCases.map { stage in
             FigureRow("  \(stage), % of it", 1) { $0.share(of: stage).map { $0 * 100 } }
         }

@@ -15,6 +15,10 @@ struct FigureTable {
                 + columns.map { spaces(columnWidth - $0.count) + $0 }.joined())
     }
 
+    mutating func addBlankLine() {
+        lines.append("")
+    }
+
     private func spaces(_ count: Int) -> String {
         String(repeating: " ", count: max(0, count))
     }

@@ -77,7 +77,13 @@ struct Report: Sendable {
     }
 
     private var table: [String] {
-        var table = series.count == 1 ? columnsOfRuns(series[0].runs) : columnsOfClients
+        let hasOneSeries = series.count == 1
+        var table = FigureTable(columnWidth: hasOneSeries || plan.runs == 1 ? 12 : 18)
+        if !hasOneSeries { table.add("clients", series.map { grouped($0.clients) }) }
+        let add = hasOneSeries ? addColumnsOfRuns : addColumnsOfClients
+        for row in FigureRow.results { add(row, &table) }
+        table.addBlankLine()
+        for row in FigureRow.details { add(row, &table) }
         if let fdatasyncTime {
             table.add("fdatasync of 4 KiB on this disk, p50, us", [decimal(fdatasyncTime.inMicroseconds, 0)])
         }
@@ -85,28 +91,19 @@ struct Report: Sendable {
     }
 
     /// The figure of the run, or median, lowest and highest of several.
-    private func columnsOfRuns(_ runs: [RunFigures]) -> FigureTable {
-        var table = FigureTable()
-        for row in FigureRow.all {
-            let values = runs.compactMap(row.value)
-            guard let lowest = values.min(), let highest = values.max() else { continue }
-            table.add(row.name, (runs.count == 1 ? [lowest] : [median(values), lowest, highest]).map(row.text))
-        }
-        return table
+    private func addColumnsOfRuns(_ row: FigureRow, to table: inout FigureTable) {
+        let values = runs.compactMap(row.value)
+        guard let lowest = values.min(), let highest = values.max() else { return }
+        table.add(row.name, (runs.count == 1 ? [lowest] : [median(values), lowest, highest]).map(row.text))
     }
 
     /// One column per client count: the median, with the range below it if there are several runs.
-    private var columnsOfClients: FigureTable {
-        var table = FigureTable(columnWidth: plan.runs == 1 ? 12 : 18)
-        table.add("clients", series.map { grouped($0.clients) })
-        for row in FigureRow.all {
-            let values = series.map { $0.runs.compactMap(row.value) }
-            guard values.contains(where: { !$0.isEmpty }) else { continue }
-            table.add(row.name, values.map { $0.isEmpty ? "-" : row.text(median($0)) })
-            guard plan.runs > 1 else { continue }
-            table.add("", values.map { $0.isEmpty ? "" : "\(row.text($0.min()!))-\(row.text($0.max()!))" })
-        }
-        return table
+    private func addColumnsOfClients(_ row: FigureRow, to table: inout FigureTable) {
+        let values = series.map { $0.runs.compactMap(row.value) }
+        guard values.contains(where: { !$0.isEmpty }) else { return }
+        table.add(row.name, values.map { $0.isEmpty ? "-" : row.text(median($0)) })
+        guard plan.runs > 1 else { return }
+        table.add("", values.map { $0.isEmpty ? "" : "\(row.text($0.min()!))-\(row.text($0.max()!))" })
     }
 
     private var failoverLines: [String] {

@@ -46,9 +46,11 @@ extension ProcessTests {
             let shell = CommandShell(endpoints: ["http://127.0.0.1:\(cluster.nodes[0].apiPort)"])
             try #require(symlink(Program.vikdb, shell.path("vikdb")) == 0)
 
-            let examples = try #require(Self.sections(of: "README.md").first { $0.title == "Examples" })
-            let output = try Self.check(examples, in: shell, against: cluster)
-            #expect(output.contains("hello") && output.contains("\nada\n"), "\(output)")
+            let sections = Self.sections(of: "README.md").filter { !$0.script.isEmpty }
+            try #require(sections.map(\.title) == ["", "Use it with curl"])
+            try Self.check(sections[0], in: shell, against: cluster)
+            let output = try Self.check(sections[1], in: shell, against: cluster)
+            #expect(output.contains(#""value":"aGVsbG8=""#) && output.contains("\nada\n"), "\(output)")
         }
 
         /// Runs a section, and checks that it prints the documented lines in their order. Returns its output.

@@ -1,4 +1,4 @@
-"""Recovers a cluster of five pods from its fourth, with the commands of docs/machines.md."""
+"""Recovers a cluster of five pods from its fourth, with the commands of docs/kubernetes.md."""
 
 import re
 import textwrap
@@ -9,9 +9,8 @@ from kubernetes_steps import CHECKOUT, Cluster, follow, run
 from runtime import wait_for
 
 
-def documented_commands(heading):
-    page = (CHECKOUT / "docs/machines.md").read_text()
-    section = re.search(rf"(?s)\n### {heading}\n(.*?)\n##", page)[1]
+def documented_commands(page, heading):
+    section = re.search(rf"(?s)\n### {heading}\n(.*?)(\n##|\Z)", (CHECKOUT / page).read_text())[1]
     return [textwrap.dedent(block) for block in re.findall(r"(?s)```bash\n(.*?) *```", section)]
 
 
@@ -22,7 +21,7 @@ def check():
     follow("Scale up")
     cluster.size = 5
     run("admin put key value; kubectl exec vikdb-3 -- vikdb get key -token-file /etc/vikdb/root.token")
-    stop, recover, restart, add = documented_commands("Under Kubernetes")
+    stop, recover, restart, add = documented_commands("docs/kubernetes.md", "A lost majority")
     before = set(cluster.pods)
     run("kubectl delete pvc data-vikdb-{0,1,2,4} --wait=false")
     run(stop)

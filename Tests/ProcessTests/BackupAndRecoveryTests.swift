@@ -6,14 +6,14 @@ import Testing
 import VikTestSupport
 
 extension ProcessTests {
-    /// Runs the commands of docs/backup-and-recovery.md and docs/migrating.md, as written, against a matching cluster.
+    /// Runs the commands of docs/backups.md, members.md and migrating.md, as written, against a matching cluster.
     @Suite(.needs(.curl)) struct BackupAndRecoveryTests {
         /// The page's commands by section.
         private static let sections: [String: String] = {
             var sections: [String: String] = [:]
             var title = ""
             var isCommand = false
-            let page = ["backup-and-recovery", "migrating"].map { TextFile.read(Repository.root + "/docs/\($0).md") }
+            let page = ["backups", "members", "migrating"].map { TextFile.read(Repository.root + "/docs/\($0).md") }
                 .joined()
             for line in page.split(separator: "\n", omittingEmptySubsequences: false) {
                 if line.hasPrefix("## ") {

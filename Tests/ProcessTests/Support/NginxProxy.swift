@@ -2,7 +2,7 @@ import Glibc
 import Testing
 import VikTestSupport
 
-/// nginx in front of a cluster, configured as in docs/operations.md. Thread-safe.
+/// nginx in front of a cluster, configured as in docs/proxies.md. Thread-safe.
 final class NginxProxy: Sendable {
     let port: Int
     private let directory = TemporaryDirectory()
@@ -44,7 +44,7 @@ final class NginxProxy: Sendable {
     }
 
     static var documentedRules: String? {
-        let page = TextFile.read(Repository.root + "/docs/operations.md")
+        let page = TextFile.read(Repository.root + "/docs/proxies.md")
         return page.split(separator: "```nginx\n").last?.split(separator: "\n```").first.map(String.init)
     }
 

@@ -6,7 +6,7 @@ import pytest
 from support import REPOSITORY
 
 
-@pytest.mark.parametrize(("page", "output"), [("README.md", "hello"), ("docs/building.md", "")])
+@pytest.mark.parametrize(("page", "output"), [("README.md", "hello"), ("docs/applications.md", "")])
 def test_the_examples_of_a_page_run_in_order(vikdb_cluster, program, page, output):
     text = (REPOSITORY / page).read_text(encoding="utf-8")
     source = "\n".join(re.findall(r"```python\n(.*?)```", text, re.DOTALL))

@@ -15,7 +15,7 @@ x-node: &node
   stop_grace_period: 20s
 
 x-settings:
-  # With VIKDB_START=JOIN, empty nodes never found a cluster. Set that for a recovery: see docs/machines.md.
+  # With VIKDB_START=JOIN, empty nodes never found a cluster. Set that for a recovery: see docs/disaster-recovery.md.
   - &members VIKDB_FLAG_${VIKDB_START:-CLUSTER}=node1:8081,node2:8081,node3:8081
   - &secret VIKDB_FLAG_CLUSTER_SECRET_FILE=/etc/vikdb/cluster.secret
   - &root-token VIKDB_FLAG_ROOT_TOKEN_FILE=/etc/vikdb/root.token

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Builds the image on base images made here, and follows docs/install.md with it. Needs root, but no container runtime.
+# Builds the image on base images made here, and follows the manual with it. Needs root, but no container runtime.
 #
 #     scripts/container-check.sh                     everything
 #     scripts/container-check.sh image compose       some of the parts: image, compose, kubernetes, recovery

@@ -1,4 +1,4 @@
-/// The layout of the keys under which clients wait for locks, as specified in docs/locks.md.
+/// The layout of the keys under which clients wait for locks, as specified in docs/lock-protocol.md.
 package enum LockQueueKeys {
     /// The start of the keys of all queues.
     package static let root: [UInt8] = Array(".vikdb/waiters/".utf8)

@@ -72,7 +72,7 @@ extension ProcessTests {
             let urls = nodes.map { "http://\($0.host):\($0.apiPort)" }
             let mismatch =
                 "\(urls[0]) (standalone) and \(urls[1]) (standalone) belong to different clusters, each with its own "
-                + "data. Check the addresses, and each node's -node-id and -cluster; see docs/machines.md."
+                + "data. Check the addresses, and each node's -node-id and -cluster; see docs/disaster-recovery.md."
             let health = try Finished.wait(for: "vikdb health: \(mismatch)\n", from: ["health", "-links"], at: nodes)
             #expect(health.exit == .code(4))
             try Finished.wait(for: "vikdb status: \(mismatch)\n", from: ["status"], at: nodes)

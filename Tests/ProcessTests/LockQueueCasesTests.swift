@@ -4,7 +4,7 @@ import VikClient
 import VikTestSupport
 
 extension ProcessTests {
-    /// Runs the cases of docs/locks.md with the Swift client and with etcd's route.
+    /// Runs the cases of docs/lock-protocol.md with the Swift client and with etcd's route.
     @Suite(.ownThreads) struct LockQueueCasesTests {
         enum Waiter: CaseIterable {
             case swiftClient

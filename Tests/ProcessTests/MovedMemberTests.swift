@@ -3,7 +3,7 @@ import Testing
 import VikTestSupport
 
 extension ProcessTests {
-    /// The procedures of docs/operations.md for one machine that has a new address, in a cluster with HTTPS.
+    /// The procedures of docs/members.md for one machine that has a new address, in a cluster with HTTPS.
     @Suite(.needs(.ip, .virtualNetwork))
     struct MovedMemberTests {
         /// Three nodes on machines 0 to 2, which hold the key `a`. The third has stopped, and machine 3 is free.

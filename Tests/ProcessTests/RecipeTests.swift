@@ -85,7 +85,7 @@ extension ProcessTests {
             try Self.run(page[...], at: node.process.apiPort)
         }
 
-        /// Clients reach the cluster only through a proxy, configured as in docs/operations.md.
+        /// Clients reach the cluster only through a proxy, configured as in docs/proxies.md.
         @Test func everyRecipeWorksBehindAProxy() throws {
             let cluster = ClusterProcess(flags: ["-forward-writes"] + ClusterProcess.stableLeaderFlags)
             try cluster.start()

@@ -105,7 +105,7 @@ extension ProcessTests {
             try poll(for: "a status that does not take the restore for the newest data") {
                 let status = try setup.shell.run(". prod/admin.env; vikdb status")
                 try #require(!status.errors.contains("restored data"))
-                return status.errors.contains("docs/machines.md") ? () : nil
+                return status.errors.contains("docs/disaster-recovery.md") ? () : nil
             }
 
             for number in 2...3 {

@@ -52,7 +52,7 @@ extension ProcessTests {
 
             #expect(run.exit == .code(1))
             #expect(run.output.contains("node1  damaged: wal/00000001.log at "), "\(run.output)")
-            #expect(run.errors.contains(#"docs/backup-and-recovery.md, "Damaged stores""#))
+            #expect(run.errors.contains(#"docs/disaster-recovery.md, "Damaged stores""#))
             for node in damaged {
                 try node.waitForLine("a file is damaged")
                 #expect(try Self.response(to: "/metrics", from: node).contains("\nvikdb_check_damaged_files 1\n"))

@@ -57,7 +57,7 @@ import VikWire
         _ = try open(fileSystem)
         try write(fileSystem, "/data/wal/quarantine")
         let error = #expect(throws: StorageError.self) { _ = try open(fileSystem) }
-        #expect(error?.description.contains("docs/machines.md") == true)
+        #expect(error?.description.contains("docs/disaster-recovery.md") == true)
     }
 
     @Test(arguments: ["quarantine", "store-id.retired", "store-id.restoring", "store-id.recovering"])

@@ -156,7 +156,7 @@ extension Simulation {
         return true
     }
 
-    /// Follows docs/backup-and-recovery.md before restarting a node that stopped because of an older copy: restores the
+    /// Follows docs/disaster-recovery.md before restarting a node that stopped because of an older copy: restores the
     /// newer directories, or uses empty ones if the other nodes are healthy.
     func replaceOlderCopy(of node: SimulatedNode) {
         guard let rollback = node.rollback, rollback.isNoticed else { return }

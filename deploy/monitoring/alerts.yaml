@@ -23,7 +23,7 @@ groups:
           description: >-
             Start the nodes that are down: a majority of the voters must be up and able to reach each other. If all
             nodes are up, their logs say why they cannot connect. If a majority is lost for good, see
-            docs/machines.md, "A lost majority".
+            docs/disaster-recovery.md, "A lost majority".
           runbook: 'docs/runbook.md, "Connections between nodes"'
 
       - alert: VikDBTwoLeaders
@@ -67,7 +67,7 @@ groups:
           description: >-
             Bring the missing voters back, or replace them. Do not restart other nodes meanwhile. The leader's
             /cluster/members shows who is missing.
-          runbook: 'docs/machines.md, "Add or replace a machine"'
+          runbook: 'docs/members.md, "Add or replace a machine"'
 
       - alert: VikDBNodeHangs
         expr: vikdb_loop_silence_seconds > 2
@@ -244,7 +244,7 @@ groups:
             Do not restart any node yet, and run vikdb verify. If only history is affected, the node needs no new store:
             inspect its disk, then wait or run vikdb history -forget. Otherwise it may not start again: take a backup
             from an intact node, and then replace the damaged stores one at a time.
-          runbook: 'docs/backup-and-recovery.md, "Damaged stores"'
+          runbook: 'docs/disaster-recovery.md, "Damaged stores"'
 
       # A node that has just restarted does not know of a difference yet.
       - alert: VikDBCopiesDiffer
@@ -256,7 +256,7 @@ groups:
           description: >-
             Reads may differ between nodes, and a lock may have two holders. Wipe nothing: the majority need not be
             right. vikdb status shows which nodes agree.
-          runbook: 'docs/backup-and-recovery.md, "Copies that differ"'
+          runbook: 'docs/disaster-recovery.md, "Copies that differ"'
 
       # The delay lets the check finish that begins when an upgrade ends, or when checks are turned on.
       - alert: VikDBCheckOverdue
@@ -363,7 +363,7 @@ groups:
           summary: "The archive of cluster {{ $labels.cluster }} lacks the writes of {{ $value | humanizeDuration }}"
           description: >-
             They would be lost with the nodes' disks. Check that vikdb backup -follow is running, and read its log.
-          runbook: 'docs/backup-and-recovery.md, "Check it"'
+          runbook: 'docs/backups.md, "Check it"'
 
       # The age alone would fire for an idle cluster, which needs no new backup. A large one may take hours.
       - alert: VikDBFullBackupOverdue
@@ -377,7 +377,7 @@ groups:
           summary: "The newest full backup of cluster {{ $labels.cluster }} is {{ $value | humanizeDuration }} old"
           description: >-
             Restores take longer each day, and the archive keeps growing. The log of vikdb backup -follow has the cause.
-          runbook: 'docs/backup-and-recovery.md, "Check it"'
+          runbook: 'docs/backups.md, "Check it"'
 
       - alert: VikDBPlainPeers
         expr: vikdb_plain_peers > 0

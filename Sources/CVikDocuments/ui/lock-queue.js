@@ -1,6 +1,6 @@
 // @ts-check
 
-/** The start of the keys of all queues, whose layout docs/locks.md specifies. */
+/** The start of the keys of all queues, whose layout docs/lock-protocol.md specifies. */
 const root = '.vikdb/waiters/';
 /** What follows it in a waiter's key: the length of the lock's name, the name, and the ticket. */
 const ticket = /^(\d+):(.*)\/\d{20}(?:-\d+)?$/s;

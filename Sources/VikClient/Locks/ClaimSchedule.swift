@@ -1,7 +1,7 @@
 /// Decides which claims to confirm when, and in which batches. It has no clock or connection.
 ///
 /// A claim is what a holder must have the cluster confirm again and again: that its lease lives, or that its lock's key
-/// is unchanged. docs/locks.md has the rules, which `Schedule` of the Python client follows too.
+/// is unchanged. docs/lock-protocol.md has the rules, which `Schedule` of the Python client follows too.
 package struct ClaimSchedule<ID: Hashable & Sendable>: Sendable {
     /// The claims of one request.
     package struct Batch: Sendable {

@@ -4,7 +4,7 @@
     import Foundation
 #endif
 
-/// One waiter's place in the queue for a lock, as specified in docs/locks.md.
+/// One waiter's place in the queue for a lock, as specified in docs/lock-protocol.md.
 ///
 /// A waiter stores a ticket, which is a key attached to its lease, and watches only the ticket before its own. So a
 /// release wakes one client, however many wait. Tickets are ordered by lease id, which grows with time. They are not

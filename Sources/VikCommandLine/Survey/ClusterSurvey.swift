@@ -60,7 +60,7 @@ package struct ClusterSurvey: Sendable {
         if let other = known.first(where: { $0.report.cluster != known[0].report.cluster }) {
             let names = [known[0], other].map { "\($0.endpoint)" + ($0.report.replication ? "" : " (standalone)") }
             return "\(names[0]) and \(names[1]) belong to different clusters, each with its own data. Check the "
-                + "addresses, and each node's -node-id and -cluster; see docs/machines.md."
+                + "addresses, and each node's -node-id and -cluster; see docs/disaster-recovery.md."
         }
         // Nodes before version 0.7 do not name their cluster.
         let leaders = direct.filter { $0.report.isLeader == true }

@@ -50,7 +50,8 @@ extension LinkMap {
         if node.isJoining { return "\(node.label) has no data and is waiting to join; its log says why." }
         // A restored member gets its name at its first start, so its machine's report cannot be matched to it.
         if node.name == nil, node.isVoter, !outsiders.isEmpty {
-            return "\(node.label) is down, or is \(Self.list(outsiders, "or")) without data: see docs/machines.md."
+            return "\(node.label) is down, or is \(Self.list(outsiders, "or")) without data: "
+                + "see docs/disaster-recovery.md."
         }
         let place = node.name == nil ? "" : node.address.map { " at \($0)" } ?? ""
         return "\(node.label) is down or cut off: \(senders) cannot reach it\(place)\(Self.reason(failures.first?.1))."

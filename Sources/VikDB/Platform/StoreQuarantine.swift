@@ -40,7 +40,7 @@ package struct StoreQuarantine {
         guard try isActive() else { return }
         let file = try fileSystem.open(path, .read)
         let text = String(buffer: try file.bytes(at: 0, count: Int(min(file.size(), Self.maxReasonBytes))))
-        let reason = text.split(whereSeparator: \.isNewline).first ?? "writes were lost; see docs/machines.md"
+        let reason = text.split(whereSeparator: \.isNewline).first ?? "writes were lost; see docs/disaster-recovery.md"
         throw .rolledBack(path: path, reason: "this store is quarantined since an earlier run, which found: \(reason)")
     }
 }

@@ -24,9 +24,9 @@ package struct CheckSummary: Equatable, Sendable {
         package let damage: [FileDamage]
     }
 
-    package static let damageRemedy: String = #"docs/backup-and-recovery.md, "Damaged stores""#
-    package static let historyRemedy: String = #"docs/backup-and-recovery.md, "Damaged history""#
-    package static let differenceRemedy: String = #"docs/backup-and-recovery.md, "Copies that differ""#
+    package static let damageRemedy: String = #"docs/disaster-recovery.md, "Damaged stores""#
+    package static let historyRemedy: String = #"docs/disaster-recovery.md, "Damaged history""#
+    package static let differenceRemedy: String = #"docs/disaster-recovery.md, "Copies that differ""#
 
     /// 0 if there is no check.
     package private(set) var index: LogIndex = 0

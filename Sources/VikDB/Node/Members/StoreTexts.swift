@@ -4,7 +4,7 @@ import VikWire
 /// Messages about stores that are not on record, or that have lost data.
 enum StoreTexts {
     /// The page that tells operators what to do.
-    static let guide = "docs/machines.md"
+    static let guide = "docs/disaster-recovery.md"
 
     static func rejection(_ rejection: RaftCore.StoreRejection, timeout: NodeDuration) -> String {
         switch rejection {

@@ -55,9 +55,9 @@ struct CheckOverview: Decodable {
         if difference != nil { sections.append(#""Copies that differ""#) }
         guard !sections.isEmpty else {
             return "The damage that was found is only in history, which needs no new store. Inspect the disk, and see "
-                + #"docs/backup-and-recovery.md, "Damaged history""#
+                + #"docs/disaster-recovery.md, "Damaged history""#
         }
-        return "Restart nothing before reading docs/backup-and-recovery.md, " + sections.joined(separator: " and ")
+        return "Restart nothing before reading docs/disaster-recovery.md, " + sections.joined(separator: " and ")
     }
 
     /// The line in `vikdb status`.

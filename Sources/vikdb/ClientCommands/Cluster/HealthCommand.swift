@@ -13,9 +13,9 @@ struct HealthCommand: RemoteCommand {
             The exit status is 0 if all -endpoints are ready, and 4 otherwise. Each is checked once, unless -timeout \
             gives it time to become ready.
 
-            Warnings go to standard error: a certificate that expires within 30 days, a failed check of the copies \
-            (see vikdb verify), and broken links between nodes. If the cluster checks access tokens, links and the \
-            warnings of other members are shown only with one.
+            Warnings go to standard error: a certificate that expires within 30 days, a failed integrity check (see \
+            vikdb verify), and broken links between nodes. If the cluster checks access tokens, pass one to see the \
+            links and the warnings of other members.
             """)
 
     @Flag(

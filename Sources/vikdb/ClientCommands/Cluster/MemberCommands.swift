@@ -10,8 +10,8 @@ struct MembersCommand: RemoteCommand {
     static let configuration = CommandConfiguration(
         commandName: "members", abstract: "Lists the names of the members, one per line.",
         discussion: """
-            A founder that has never started has no name yet. It is listed by its replication address, which vikdb \
-            remove accepts.
+            A node that was named in -cluster, but has never started, has no name yet. It is listed by its replication \
+            address, which vikdb remove accepts.
 
             With -output json, the command prints the node's response to GET /cluster/members.
             """)

@@ -12,8 +12,8 @@ struct StatusCommand: RemoteCommand {
             LAG is the number of log entries a member is behind. HEARD is the time since the leader last heard from \
             it. Both come from the leader, so they are unknown when there is none.
 
-            Standard error names nodes that cannot reach each other, with the likely cause, certificates that \
-            expire within 30 days, and what the last check of the copies has found (see vikdb verify).
+            Standard error names nodes that cannot reach each other, with the likely cause, certificates that expire \
+            within 30 days, and what the last integrity check has found (see vikdb verify).
 
             The exit status is 4 if there is no leader. With -output json, the command prints the node's response to \
             GET /cluster/status, and succeeds even without a leader.

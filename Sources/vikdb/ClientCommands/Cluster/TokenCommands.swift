@@ -24,8 +24,8 @@ struct TokenCommands: RemoteCommand {
               vikdb token self                        shows your access token's rights
 
             Rights are read:PREFIX, write:PREFIX, history:PREFIX, metrics, backup and admin, as in -allow \
-            read:config/,write:jobs/. An empty prefix means all keys. History includes read, but write does not. \
-            Percent-encode "," and "%" in a prefix.
+            read:config/,write:jobs/. An empty prefix means all keys. The right history includes read, but the right \
+            write does not. Percent-encode "," and "%" in a prefix.
 
             With -output json, list and self print one JSON object per access token.
 
@@ -51,7 +51,9 @@ struct TokenCommands: RemoteCommand {
     @Option(
         name: .both("secret-file"),
         help: .value(
-            "path", "For create: use the random secret in this file, or \"-\" for standard input. May be run again."),
+            "path",
+            "For create: use the random secret in this file, or \"-\" for standard input. Running the same command "
+                + "again succeeds."),
         completion: .file(), transform: FlagValues.file)
     var secretFile: String?
 

@@ -10,7 +10,8 @@ struct VerifyCommand: RemoteCommand {
         commandName: "verify", abstract: "Checks the files of all running members, and compares their data.",
         discussion: """
             Each member hashes its data as of one version, and reads its files again, while writes go on. Nothing is \
-            stopped, repaired or removed. The same check runs by itself every -check-every, but more slowly.
+            stopped, repaired or removed. The cluster runs the same integrity check by itself once a day \
+            (-check-every), but more slowly. To check the files of a stopped node, use vikdb check.
 
             The exit status is 0 if all files are intact and all members agree, 1 if a file is damaged or their data \
             differs, and 4 if something could not be checked. With -output json, the command prints the node's \

@@ -18,7 +18,7 @@ struct ConnectionFlags: ParsableArguments {
     @Option(
         name: .both("timeout"),
         help: .value(
-            "time", "How long to keep retrying. Each endpoint gets up to 3 seconds regardless. From 0 to 1h.",
+            "time", "How long to keep retrying. Even with 0, each endpoint is tried for 3 seconds. From 0 to 1h.",
             default: "10s"),
         transform: FlagValues.duration(.zero ... .seconds(3_600)))
     var timeout: Duration?

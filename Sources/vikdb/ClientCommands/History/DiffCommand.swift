@@ -10,8 +10,9 @@ struct DiffCommand: RemoteCommand {
         discussion: """
               vikdb diff -prefix config/ -since 1h
 
-            Text values are shown as a unified diff, with control characters escaped, and binary ones by their size. \
-            Whether a key is permanent counts too. Keys that have their earlier state again are left out.
+            Text values are shown as a unified diff, with control characters escaped, and binary ones by their size. A \
+            key is also shown if it has gained or lost a time to live or a lease. A key that was changed and then \
+            changed back is left out.
             """)
 
     @OptionGroup var selection: HistoryFlags

@@ -16,15 +16,14 @@ struct UndoCommand: RemoteCommand {
             The command shows its plan and asks. It then writes the earlier values as new versions, and deletes the \
             keys that were created since.
 
-            A key that was permanent gets that state back if it is now absent, permanent, or has the same value with a \
-            time to live. With a lease, or another value with a time to live, it may be a lock or session: it is only \
-            named, and the exit status is 5. Any other key with a lease or a time to live, then or now, is skipped.
+            Keys with a lease or a time to live may be locks or sessions, so the command never brings one back or \
+            removes one. If that keeps it from restoring a permanent key, the exit status is 5. docs/history.md has \
+            the exact rules.
 
             A key that changes after the plan was made is left alone, and the exit status is then 2.
 
-            Before it writes, the command stores a record with the old and new values in $XDG_STATE_HOME/vikdb/undo, by \
-            default under ~/.local/state. With that, -resume finishes an interrupted undo and -revert takes one back. \
-            Each undo deletes the records that are older than 7 days; vikdb history -forget does not.
+            Before it writes, the command saves the old and new values in a file, and prints the path of that record. \
+            Pass the path to -resume to finish an interrupted undo, or to -revert to take an undo back.
 
             -output json prints the action for each key, and then a summary.
             """)

@@ -51,7 +51,7 @@ struct ScanCommand: RemoteCommand {
     @Flag(
         name: .both("snapshot"),
         help:
-            "Read the whole range from one consistent snapshot. A node keeps only a few of these, and only briefly.")
+            "Read all pages from the same state of the cluster. A node serves at most four such scans at once.")
     var snapshot = false
 
     @Option(name: .both("at"), help: .point("List the keys as they were then."), transform: FlagValues.point)

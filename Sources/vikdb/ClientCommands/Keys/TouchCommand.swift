@@ -30,7 +30,7 @@ struct TouchCommand: RemoteCommand {
         transform: FlagValues.number(1...Int.max))
     var version: Int?
 
-    @Flag(name: .both("any-version"), help: "Touch the key whoever wrote it.")
+    @Flag(name: .both("any-version"), help: "Touch the key whatever its version is.")
     var isAnyVersion = false
 
     @OptionGroup var keys: KeyFlags

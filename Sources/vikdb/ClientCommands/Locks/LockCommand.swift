@@ -19,8 +19,9 @@ struct LockCommand: RemoteCommand {
             The lock is a key attached to a lease, which is renewed while the command runs and expires if this machine \
             fails. Waiters are served in order. If the lease cannot be renewed in time or the key is deleted, the \
             command and all its descendants receive SIGTERM, then SIGKILL about a fifth of -ttl later, before the \
-            lease expires. They are also killed if vikdb lock is. Processes that it may not signal, as under sudo, are \
-            reported and run on; docs/locks.md lists all limits.
+            lease expires. They are also killed if vikdb lock itself is killed. It cannot stop another user's \
+            processes, such as those started with sudo, and only reports them. docs/locks.md lists what else can \
+            outlive the lock.
 
             SIGTERM, SIGINT and SIGQUIT are passed to all descendants, and the lock is held until the last has exited. \
             SIGHUP, SIGUSR1, SIGUSR2 and SIGALRM go to the command alone. If the command exits normally, its \
@@ -31,8 +32,8 @@ struct LockCommand: RemoteCommand {
             pauses.
 
             The exit status is the command's own, 2 if another client holds the lock, or 4 if the lock was lost or no \
-            node responds. Once one has responded, waiting outlasts outages. Other errors have the statuses \
-            that vikdb -help lists.
+            node responds. Once the command has reached the cluster, it keeps waiting for the lock through any outage. \
+            Other errors have the statuses that vikdb -help lists.
             """)
 
     private static let times: ClosedRange<Duration> = .zero...FlagValues.lifetimes.upperBound
@@ -43,7 +44,8 @@ struct LockCommand: RemoteCommand {
     @Option(
         name: .both("wait"),
         help: .time(
-            "How long to wait for the lock; 0 does not wait. An outage adds -timeout.", in: LockCommand.times,
+            "How long to wait for the lock; 0 does not wait. If no node responds, the command may take -timeout "
+                + "longer.", in: LockCommand.times,
             default: "forever"),
         transform: FlagValues.duration(LockCommand.times))
     var wait: Duration?

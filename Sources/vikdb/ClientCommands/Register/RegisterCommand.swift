@@ -11,11 +11,12 @@ struct RegisterCommand: RemoteCommand {
         discussion: """
               vikdb register services/web/1 10.0.0.7:80 -check 'curl -fsS http://10.0.0.7/health'
 
-            The key is attached to a lease, which is renewed every third of -ttl without a change that watchers see. \
+            The key is attached to a lease, which is renewed three times per -ttl. Watchers do not see those renewals. \
             The first write replaces any value. After that, the key is stored again only if it is missing.
 
-            An outage of the cluster neither ends the command nor removes the key, and is reported after -timeout. \
-            The command needs the rights read and write. If it is rejected before its first write, it exits with 5.
+            During an outage of the cluster, the command keeps running and the key stays. The command warns once the \
+            outage has lasted for -timeout. The command needs the rights read and write. If it is rejected before its \
+            first write, it exits with 5.
 
             SIGTERM, SIGINT and SIGHUP revoke the lease, and end the command with status 0 within five seconds.
             """)

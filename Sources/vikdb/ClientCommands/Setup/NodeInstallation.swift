@@ -57,7 +57,8 @@ struct NodeInstallation {
         try checkDates()
         guard !mustFound || bundle.start == .cluster else {
             throw CommandFailure(
-                "-found: the cluster of this bundle has run already. If its data is lost, see docs/machines.md")
+                "-found: the cluster of this bundle has run already. If its data is lost, see "
+                    + "docs/disaster-recovery.md")
         }
         if let settings = try customSettings() {
             files = try renewedFiles(settings)

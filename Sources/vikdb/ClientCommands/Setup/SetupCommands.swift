@@ -37,7 +37,7 @@ struct ValidityFlags: ParsableArguments {
 struct SetupCreateCommand: Subcommand {
     static let configuration = CommandConfiguration(
         commandName: "create", abstract: "Writes a new cluster's credentials, and a bundle for each machine.",
-        discussion: "It contacts nobody, and prints the firewall rules and the next steps.")
+        discussion: "It does not connect to the machines. It prints the firewall rules and the next steps.")
 
     @Argument(
         help: ArgumentHelp("A new or empty directory.", valueName: "directory"), completion: .directory,

@@ -26,9 +26,11 @@ struct SetupFinishCommand: Subcommand {
         commandName: "finish", abstract: "Waits for all nodes and links, and enforces access tokens.",
         discussion: """
             The first time, it creates an admin token and enforces access tokens. After vikdb setup add, it adds the \
-            new node and removes the one that it replaces. After vikdb recover, it adds the lost nodes again \
-            that run without data. It changes no other member. Each time it writes admin.env in the directory, which \
-            sets the variables that other commands need, and lists the current members in the bundles.
+            new node and removes the one that it replaces. After vikdb recover, it adds the lost nodes again, once \
+            they are running with empty disks. It makes no other changes to the members.
+
+            Every run writes the file admin.env in the directory, which sets the variables that other commands need. \
+            It also records the current members in the bundles.
 
             It can be interrupted and repeated.
             """)

@@ -14,9 +14,10 @@ struct SetupInstallCommand: Subcommand {
             for the other nodes. If the bundle is damaged, or the machine has another node's settings or data, it \
             changes nothing.
 
-            On an installed node it replaces the certificate, its key and the CA's certificate, and never with \
-            older ones. The node uses them within ten seconds, without a restart. A bundle from after the first \
-            finish also adds the current members to the setting join, which replaces cluster.
+            On a node that is already installed, it replaces the certificate, its key and the CA's certificate, unless \
+            the installed ones are newer. The node uses them within ten seconds, without a restart. Once the cluster \
+            has run, a bundle also lists its current members. The command adds those to the node's setting "join", and \
+            removes the setting "cluster".
             """)
 
     @Argument(
@@ -38,7 +39,7 @@ struct SetupInstallCommand: Subcommand {
     @Flag(
         name: .both("found"),
         help:
-            "Let this node found the cluster, and restart it. For a disk that was emptied before the cluster ever ran.")
+            "Let this node create the cluster, and restart it. Only for a disk emptied before the cluster ever ran.")
     var mustFound: Bool = false
 
     func execute() -> Int32 {

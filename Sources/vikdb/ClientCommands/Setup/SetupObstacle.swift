@@ -42,7 +42,7 @@ package enum SetupObstacle: Equatable {
             return
                 "the cluster of \(members.joined(separator: ", ")) is neither the one in \(inventoryFile), nor was it "
                 + "recovered from that. If it was founded again on empty disks, it is open to any client. Stop those "
-                + "nodes now, and see \"Two clusters\" in docs/machines.md"
+                + "nodes now, and see \"Two clusters\" in docs/disaster-recovery.md"
         case .cannotFound(let names):
             return
                 "the list of founders is missing from the disk of \(names.joined(separator: ", ")): mount it. Only if "
@@ -50,7 +50,8 @@ package enum SetupObstacle: Equatable {
         case .noMajority(let missing):
             return
                 "there is no majority without the data of \(missing.joined(separator: ", ")): start those nodes with "
-                + "their own disks mounted. If those are gone for good, see \"A lost majority\" in docs/machines.md"
+                + "their own disks mounted. If those are gone for good, see \"A lost majority\" in "
+                + "docs/disaster-recovery.md"
         case .noLeader: return "the nodes have not elected a leader yet"
         case .nameTaken(let name, let address):
             return "the cluster has another \(name), at \(address). Rename the new node in \(inventoryFile), run "

@@ -12,18 +12,20 @@ struct SyncCommand: RemoteCommand {
               vikdb sync ./config config/ -delete
 
             Each file becomes the key of the prefix and its relative path. Names that begin with a dot are skipped, \
-            and a link must lead to a regular file inside the directory. Only differences are written. The command \
-            prints each changed key, never a value, and then the vikdb undo that takes it back. It needs the rights \
-            read and write, and the undo also needs history.
+            and a symbolic link must lead to a regular file inside the directory. Only differences are written. The \
+            command prints each changed key, never a value, and then the vikdb undo that takes it back. It needs the \
+            rights read and write, and the undo also needs history.
 
-            It warns if it writes a name or value that is not UTF-8, because GET /raw/PREFIX then fails.
+            It warns if a file's name or content is not UTF-8, because reading the whole folder with GET /raw/PREFIX \
+            then fails.
 
-            A transaction holds 1000 changed keys and 8 MiB, unless the nodes are older or allow less. If \
-            someone else changes one of these keys meanwhile, nothing is written and the exit status is 2. Other keys \
-            are not guarded, so run pipelines that may overlap under vikdb lock.
+            A transaction holds 1000 changed keys and 8 MiB, unless the nodes are older or allow less. If someone else \
+            changes one of these keys meanwhile, nothing is written and the exit status is 2. Changes to other keys \
+            under the prefix go unnoticed, so if two deployments may overlap, run each under vikdb lock.
 
-            Nothing is written either if a file cannot be read (exit status 74), or if there are no files, something \
-            is too large, or a file's key has a lease or a time to live (5).
+            Nothing is written either if a file cannot be read, and the exit status is then 74. It is 5, again with \
+            nothing written, if there are no files, if a file or the transaction is too large, or if a file's key has \
+            a lease or a time to live.
             """)
 
     @Argument(help: "The directory to read.", completion: .directory, transform: FlagValues.directory)
@@ -34,10 +36,12 @@ struct SyncCommand: RemoteCommand {
 
     @Flag(
         name: .both("delete"),
-        help: "Delete keys without a file, except those with a lease, a time to live or a name that is skipped.")
+        help: "Also delete keys that have no file. Keys with a lease, a time to live or a leading dot are kept.")
     var deletes: Bool = false
 
-    @Flag(name: .both("dry-run"), help: "Only list the changes, and exit with 2 if there are any. Needs only read.")
+    @Flag(
+        name: .both("dry-run"),
+        help: "Only list the changes, and exit with 2 if there are any. Needs only the right to read.")
     var isDryRun: Bool = false
 
     @Flag(name: .both("trim"), help: "Drop one final LF or CRLF from each file that is UTF-8 text.")

@@ -22,15 +22,19 @@ struct WatchCommand: RemoteCommand {
             A command after -- runs once for each change, one at a time. It gets the value on standard input, and \
             VIKDB_EVENT (put, delete or reset), VIKDB_KEY and VIKDB_ID in its environment. If it fails, the watch \
             reports the error and continues with the next change. If it cannot be started, as during a deployment, the \
-            watch waits until it can. A key with a zero byte is reported and skipped, unless -key-encoding is set. \
-            SIGTERM, SIGINT and SIGHUP are passed on to a running command and its descendants.
+            watch waits until it can. An environment variable cannot hold a zero byte, so a key with one is reported \
+            and skipped, unless you set -key-encoding. SIGTERM, SIGINT and SIGHUP are passed on to a running command \
+            and its descendants.
 
             With -state, each line is instead a JSON object of all watched keys and their values, and a command gets \
-            that line on standard input. The first comes at once, even if there are no keys. Another follows each \
-            burst of changes, after 0.1 s without one or 1 s at the latest, unless the state is the same. It never has \
-            part of a transaction. A command that fails is retried after 1 to 30 s, or as soon as the state changes. \
-            Newer states wait for a running command, so one that takes 10 s, or half of -command-timeout, is reported. \
-            The watch exits with status 5 if the state exceeds 256 MiB, or is not UTF-8 and no encoding is chosen.
+            that line on standard input. The first line is printed at once, even if there are no keys. Another follows \
+            when the keys have changed and then stayed the same for 0.1 s, or after 1 s of continuous changes. A line \
+            never shows only part of a transaction.
+
+            With -state, a command that fails is run again after a pause that grows from 1 to 30 s, or as soon as the \
+            keys change. No new state is delivered while the command runs, so the watch warns if it takes 10 s, or \
+            half of -command-timeout. The watch exits with status 5 if the keys and values exceed 256 MiB, or if they \
+            are not UTF-8 and you have chosen no encoding.
             """)
 
     /// With -state, a command that runs this long is reported.

@@ -59,7 +59,7 @@ struct FollowFlags: ParsableArguments {
 struct OriginFlag: ParsableArguments {
     @Option(
         name: .both("from"),
-        help: .value("id", "The cluster that is meant, if an archive has several. The start of its id is enough."))
+        help: .value("id", "Which cluster to use, if the archive has several. The start of its id is enough."))
     var prefix: String?
 
     /// - Throws: unless at least one cluster matches.

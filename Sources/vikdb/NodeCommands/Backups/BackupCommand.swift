@@ -23,16 +23,17 @@ struct BackupCommand: Subcommand {
         discussion: """
             Any node can provide the backup, and keeps serving while it does. The request must come from the node's \
             own machine, go to its -admin-addr, or have a token with the right backup. If a node refuses this machine \
-            or fails partway, the backup restarts from the next of the -endpoints, until -timeout has passed. The last \
-            of them may be silent for as long as -timeout, or without that flag for a minute; the others for 20 \
-            seconds. A transfer may take any time.
+            or fails partway, the backup restarts from the next of the -endpoints, until -timeout has passed. The \
+            command gives up on a node that sends nothing for 20 seconds. It waits longer for the last of the \
+            -endpoints: for a minute, or for -timeout if you give that flag. There is no time limit while data keeps \
+            arriving.
 
             The backup is verified as it is written, and the file appears only when it is complete. Use vikdb restore \
             to create a new cluster from it.
 
             With -follow, the command keeps copying every write to an archive: a directory, or rclone:REMOTE:PATH. It \
-            retries whatever fails, and on SIGTERM stores what it has and exits. With rclone, a request fails once \
-            its server has been silent for -timeout, or without that flag for a minute.
+            retries whatever fails, and on SIGTERM stores what it has and exits. With rclone, a request fails if the \
+            storage server is silent for a minute, or for -timeout if you give that flag.
 
             The exit status is 1 if the backup fails or is invalid, 2 if the command could not start, and 3 if -verify \
             finds an archive intact but with gaps.

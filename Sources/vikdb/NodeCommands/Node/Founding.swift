@@ -39,7 +39,7 @@ struct Founding {
             return logger.notice(
                 """
                 this node has no data, and serves nothing until it has joined its cluster. If it had data, check that \
-                its disk is mounted; see docs/machines.md
+                its disk is mounted; see docs/disaster-recovery.md
                 """)
         }
         for address in absent where !founders.contains(address) {

@@ -17,19 +17,21 @@ struct RecoverCommand: Subcommand {
               vikdb recover -archive ARCHIVE -lost node2,node3
 
             It uses the node in /etc/vikdb, unless you give -config or a directory. It compares that node's store, the \
-            other members and the archives, and shows them in a table. It changes nothing while a majority could \
-            elect a leader, another survivor is further ahead, the store and an archive contradict each other, or a \
-            silent or empty member is missing from -lost.
+            other members and the archives, and shows them in a table. It changes nothing in these cases: a majority \
+            could still elect a leader, another surviving node has newer data, the store and an archive contradict \
+            each other, or a member is unreachable or empty but not named in -lost.
 
             Otherwise it asks for confirmation, compares again, and makes this node the only member of a new cluster \
-            with the newest data. A store that it replaces is kept beside it. Start the node with its previous \
-            settings, start the others empty with -join, and add them. The command can be interrupted and repeated.
+            with the newest data. If it replaces the node's store with newer data from an archive, it keeps the old \
+            store in a directory beside the new one. Start the node with its previous settings, start the others empty \
+            with -join, and add them. The command can be interrupted and repeated.
 
-            Old members retire when they find the new cluster at a member's address. So for a drill, use vikdb \
-            restore and another cluster secret.
+            The old members shut down for good when they find the new cluster at a member's address. So never practise \
+            with this command on a copy of production; use vikdb restore and another cluster secret.
 
-            Without -lost, -archive, -no-archive and -config, it compares only the given directories of stopped \
-            members, by default ./data, and recovers a single one. No old member then retires, so keep them off.
+            Without -lost, -archive, -no-archive and -config, the command contacts no other node. It compares only the \
+            directories that you name, by default ./data, and recovers from a single one. The old members then do not \
+            shut down by themselves, so keep them off. docs/disaster-recovery.md has the steps.
             """)
 
     @Argument(

@@ -110,12 +110,13 @@ struct RecoveryReport {
                 + "lacks only the secret, use -config. Stop it only if you are sure that its data is of no use"
         case .quarantinedStoreNotComparable:
             "this store is quarantined, so it and the other copies may each have writes that the other lacks. Read its "
-                + "file wal/quarantine, and docs/machines.md. To keep only this store's data, stop the other nodes, "
-                + "and give -no-archive. Otherwise move this store aside"
+                + "file wal/quarantine, and docs/disaster-recovery.md. To keep only this store's data, stop the "
+                + "other nodes, and give -no-archive. Otherwise move this store aside"
         case .historiesDiffer:
             "this store and the archive hold different entries for the same version. All entries of an archive were "
-                + "committed, so keep the archive unless disks were rolled back; see docs/machines.md. To keep the "
-                + "archive, add \(facts.nodeName) to -lost. To keep this store, give -no-archive instead of -archive"
+                + "committed, so keep the archive unless disks were rolled back; see docs/disaster-recovery.md. To "
+                + "keep the archive, add \(facts.nodeName) to -lost. To keep this store, give -no-archive instead of "
+                + "-archive"
         case .majorityUncertain(let names):
             "a majority of the voters has data, but the vote of \(names.joined(separator: " or ")) may not count yet. "
                 + "Start this node as usual. If no leader is elected within a minute, stop all nodes, and run this "

@@ -31,8 +31,8 @@ package struct AllCommands: ParsableCommand {
               64  invalid arguments
               74  I/O error on a file, standard input or standard output
 
-            vikdb backup and the commands that work on files have their own exit statuses; see their help. Put -- \
-            before an argument that starts with a dash but is not a flag.
+            vikdb backup and the commands that work on files have their own exit statuses; see their help. If a key or \
+            value starts with a dash, put -- before it.
             """,
         subcommands: [Flags.self, ProbeCommand.self],
         groupedSubcommands: [

@@ -11,7 +11,8 @@ struct CheckCommand: Subcommand {
         commandName: "check",
         abstract: "Verifies all files of a stopped node without changing them.",
         discussion: """
-            Pass the log directory, the table directory, or a directory that contains both. The default is ./data.
+            Pass the log directory, the table directory, or a directory that contains both. The default is ./data. To \
+            check running nodes, use vikdb verify.
 
             The exit status is 0 if there is no damage, 1 if damage was found, 2 if nothing could be checked (for \
             example, because the node is running), and 74 if the report could not be printed.

@@ -6,8 +6,8 @@ extension StorageError {
     var withRemedy: String {
         switch self {
         case .corrupt:
-            "\(self). Run vikdb check on the node's directories, and see docs/backup-and-recovery.md, \"Damaged stores\""
-        case .io(_, _, EIO): "\(self). If the disk has failed, see docs/backup-and-recovery.md, \"Damaged stores\""
+            "\(self). Run vikdb check on the node's directories, and see docs/disaster-recovery.md, \"Damaged stores\""
+        case .io(_, _, EIO): "\(self). If the disk has failed, see docs/disaster-recovery.md, \"Damaged stores\""
         case .io(_, _, EACCES):
             "\(self). The node runs as user \(geteuid()), who must own its directories and everything in them; "
                 + "as root, chown -R them"

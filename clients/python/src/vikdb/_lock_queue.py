@@ -1,4 +1,4 @@
-"""One waiter's place in the queue for a lock. docs/locks.md specifies it for all clients."""
+"""One waiter's place in the queue for a lock. docs/lock-protocol.md specifies it for all clients."""
 
 import asyncio
 import contextlib

@@ -1,7 +1,7 @@
 """Decides which claims to confirm when, and in which batches. It has no I/O, clock or thread.
 
 A claim is what a holder must have the cluster confirm again and again: that its lease lives, or that its lock's key is
-unchanged. docs/locks.md has the rules, which `ClaimSchedule` of the Swift client follows too.
+unchanged. docs/lock-protocol.md has the rules, which `ClaimSchedule` of the Swift client follows too.
 """
 
 import math

@@ -1,6 +1,6 @@
 import VikWire
 
-/// The keys of a lock that etcd's clients take; see docs/locks.md for those that it shares with `vikdb lock`.
+/// The keys of a lock that etcd's clients take; see docs/lock-protocol.md for those that it shares with `vikdb lock`.
 ///
 /// In etcd a lock may have the name of the data that it protects, so the key ``holder``, not the key ``name``, decides
 /// which of etcd's clients holds it. The holder also writes the key ``name``, in order to exclude `vikdb lock`. If

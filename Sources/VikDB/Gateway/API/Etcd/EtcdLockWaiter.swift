@@ -3,7 +3,7 @@ import VikPlatform
 import VikService
 import VikWire
 
-/// One request's wait for a lock. It follows the steps of docs/locks.md: it stores a ticket, watches only
+/// One request's wait for a lock. It follows the steps of docs/lock-protocol.md: it stores a ticket, watches only
 /// the ticket before its own, and evicts waiters that leave a free lock untaken. Bound to its connection's loop.
 final class EtcdLockWaiter {
     /// Shared with the request's handler, which removes what nobody needs when the request ends.

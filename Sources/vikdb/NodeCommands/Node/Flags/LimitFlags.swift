@@ -50,15 +50,15 @@ struct LimitFlags: ParsableArguments {
         number: "max-connections", in: 1...1_000_000, valueName: "count",
         help: "Maximum connections to -addr and -admin-addr together. At the limit, a new connection replaces an "
             + "idle one: the node picks the client address (IPv6: the /64) with the most connections, and closes "
-            + "the one that has been idle longest. The node also keeps a reserve of one sixteenth more, at least "
-            + "64. Half of it is for replaced connections that are still closing, a quarter for probes and a "
-            + "quarter for -admin-addr. The maximum is lowered if the file descriptor limit requires it.")
+            + "the one that has been idle longest. Beyond the limit, the node accepts one sixteenth more, at "
+            + "least 64, for probes, for -admin-addr, and for connections that are still closing. "
+            + "The maximum is lowered if the file descriptor limit requires it.")
     var maxConnections: Int = GatewayOptions().maxConnections
 
     @Option(
         size: "max-body-memory", in: GatewayOptions.minMemory...1 << 40,
-        help: "Memory for request bodies, per thread if -http-threads is a number. When it is full, the client "
-            + "address that uses the most gets 429.")
+        help: "Memory for request bodies. If you set -http-threads, each thread gets this much. When it is full, "
+            + "the client address that uses the most gets 429.")
     var maxBodyMemory: Int = GatewayOptions().maxCollectedBytes
 
     @Option(

@@ -10,9 +10,9 @@ struct StorageFlags: ParsableArguments {
         name: .both("wal-path"),
         help: .value(
             "directory",
-            "Log directory. If -data-dir comes from a source with higher precedence (see -config), it "
-                + "overrides this flag, unless this directory or -sstable-dir already holds a store. If -data-dir "
-                + "then holds a store too, the node does not start.",
+            "Log directory. A -data-dir on the command line overrides this setting in the environment or in "
+                + "-config, and one in the environment overrides it in -config. But if this directory or -sstable-dir "
+                + "already has data, the node keeps using it. If -data-dir has data too, the node does not start.",
             default: "DATA-DIR/wal"),
         completion: .directory, transform: FlagValues.directory)
     var walPath: String?
@@ -91,8 +91,8 @@ struct StorageFlags: ParsableArguments {
         name: .both("check-every"),
         help: .value(
             "time",
-            "Time between checks of the copies, as by vikdb verify; 0 for none. The leader's setting applies to the "
-                + "whole cluster. A bare number is in hours. From 0 to 365d.", default: "24h"),
+            "Time between integrity checks, which vikdb verify runs at once; 0 for none. The leader's setting "
+                + "applies to the whole cluster. A bare number is in hours. From 0 to 365d.", default: "24h"),
         transform: FlagValues.duration(.zero ... .seconds(365 * 86_400), bareUnit: "h"))
     var checkEvery: Duration = NodeOptions().checkInterval
 }

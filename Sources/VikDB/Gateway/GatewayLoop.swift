@@ -5,38 +5,17 @@ import VikPlatform
 import VikService
 import VikWire
 
-/// The gateway's state on one event loop: connections, request ids and the clock for timeouts. Bound to that loop,
-/// except for its reply sinks, which the node calls from its own threads.
-///
-/// A request id is a connection's slot and that slot's generation, which changes with each request, with its reply, and
-/// when the connection closes. A reply that comes too late finds another generation and is dropped.
+/// The gateway's state on one event loop: connections, their shared limits and the clock for timeouts. Bound to that
+/// loop, except for its reply sinks, which the node calls from its own threads.
 ///
 /// `@unchecked Sendable`: the sinks touch only immutable state; everything else runs on `eventLoop`, as preconditions
 /// check.
 package final class GatewayLoop: RequestHost, @unchecked Sendable {
-    private struct Slot {
-        var connection: HTTPConnection?
-        var seat: ConnectionBudget.Seat?
-        var generation: UInt64 = 0
-        /// The generation at the last ``GatewayLoop/renewSeats()``.
-        var renewedGeneration: UInt64 = 0
+    private struct Client {
+        let connection: HTTPConnection
+        let seat: ConnectionBudget.Seat
         /// Sends a large read that waits in the page queue.
         var sendPage: (() -> Void)?
-        var request = Request.none
-
-        mutating func finishRequest() -> (HTTPConnection?, Request) {
-            generation += 1
-            return (connection, exchange(&request, with: .none))
-        }
-    }
-
-    /// The state of a slot's read or write, as far as the node can drop it.
-    private enum Request {
-        case none
-        /// The node has had it since this tick.
-        case submitted(at: GatewayInstant)
-        /// It is among the ``AbandonedRequests``, although its reply is still sent.
-        case abandoned
     }
 
     private struct Sinks {
@@ -61,8 +40,6 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
     private(set) var now = GatewayInstant.start + .tick
     let timeouts: HTTPExchange.Timeouts
     private static let tick = TimeAmount.milliseconds(Int64(GatewayClock.tickMilliseconds))
-    /// The low bits of a request id hold the slot, and the others its generation.
-    private static let slotBits = 24
     private static let renewalInterval: GatewayDuration = .seconds(1)
 
     private(set) var commonFields = CommonFields()
@@ -72,9 +49,7 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
     private var warnings: GatewayWarnings
     private var slowRequests: SlowRequests?
     /// Every request changes its slot several times, and no access calls back into the loop.
-    @exclusivity(unchecked) private var slots: [Slot] = []
-    private var freeSlots: [Int] = []
-    private var connectionCount = 0
+    @exclusivity(unchecked) private var slots = ConnectionSlots<Client>()
     private var deadlineChecks = SlotTimers()
     private var pauses = PauseDetector()
     private var sweeper: RepeatedTask?
@@ -83,10 +58,6 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
     private var answers: ResponseMemory
     private var pages: PageQueue
     private let sharedReads: SharedReads
-    private let abandoned = AbandonedRequests()
-    /// Some clients close their side right after a request and still wait for the response. One that does so at least
-    /// this much later has given up.
-    private static let halfCloseGrace: GatewayDuration = .milliseconds(300)
     let feed: ChangeFeed
     let turns: TurnScheduler
     /// They retain this loop, so it lets go of them when it has stopped.
@@ -170,7 +141,7 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
 
     /// - Parameter handle: called on this loop. Returns whether the reply was for a successful write.
     private func sink<Outcome>(_ handle: @escaping @Sendable (Reply<Outcome>) -> Bool) -> ReplySink<Outcome> {
-        ReplySink(abandoned: abandoned) { [self] replies in
+        ReplySink(abandoned: slots.abandoned) { [self] replies in
             // The event loop's clock is the one that a simulation controls.
             let delivery = eventLoop.now
             eventLoop.execute { [self] in complete(replies[...], since: delivery, handle) }
@@ -197,19 +168,8 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
     /// Uses up a request id. Returns nil if its request is no longer in progress.
     private func connection(awaiting requestID: UInt64) -> HTTPConnection? {
         pages.end(requestID)
-        guard let slot = slot(of: requestID) else {
-            abandoned.remove(requestID)
-            return nil
-        }
-        let (connection, request) = slots[slot].finishRequest()
-        if case .abandoned = request { abandoned.remove(requestID) }
-        return connection
-    }
-
-    /// Nil: the request with this id is no longer in progress.
-    private func slot(of requestID: UInt64) -> Int? {
-        let slot = Int(requestID & (1 << Self.slotBits - 1))
-        return slots[slot].generation == requestID >> Self.slotBits ? slot : nil
+        guard let slot = slots.finishRequest(requestID) else { return nil }
+        return slots[slot]?.connection
     }
 
     /// The node's status as reported to clients (invariant 36).
@@ -223,7 +183,7 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
 
     /// What the loop holds for its clients. An abandoned request counts as a connection until the node replies.
     package var usage: (connections: Int, bytes: Int, feed: FeedUsage) {
-        (connectionCount + abandoned.count, bodies.total + answers.total, feed.usage)
+        (slots.connectionCount + slots.abandoned.count, bodies.total + answers.total, feed.usage)
     }
 
     /// Adds the handlers of a client's connection.
@@ -236,37 +196,30 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
     /// room, and the connection must be closed.
     func admit(_ connection: HTTPConnection, from source: SourceAddress) -> (slot: Int, isReserved: Bool)? {
         eventLoop.preconditionInEventLoop()
-        guard !isStopping, slots.count < 1 << Self.slotBits || !freeSlots.isEmpty else { return nil }
-        let slot = freeSlots.last ?? slots.count
+        guard !isStopping, let slot = slots.nextSlot else { return nil }
         let seat = ConnectionBudget.Seat(of: source) { [self] seat in
             eventLoop.execute { [self] in
-                if slots[slot].seat == seat { slots[slot].connection?.evict() }
+                if slots[slot]?.seat == seat { slots[slot]?.connection.evict() }
             }
         }
         guard let place = budget.take(seat, isAdmin: isAdmin) else { return nil }
         if sweeper == nil { startSweeping() }
-        connectionCount += 1
-        if freeSlots.isEmpty { slots.append(Slot()) } else { freeSlots.removeLast() }
-        slots[slot].connection = connection
-        slots[slot].seat = seat
+        slots.insert(Client(connection: connection, seat: seat))
         deadlineChecks.set(slot, to: now)
         return (slot, isReserved: place == .reserved)
     }
 
     /// Whether a connection in the reserve may stay, because there is room again.
     func settle(slot: Int) -> Bool {
-        slots[slot].seat.map(budget.settle) ?? false
+        slots[slot].map { budget.settle($0.seat) } ?? false
     }
 
     func remove(slot: Int) {
         eventLoop.preconditionInEventLoop()
         cancelRequest(slot: slot)
         answers.remove(slot: slot)
-        if let seat = slots[slot].seat { budget.release(seat) }
-        slots[slot].seat = nil
-        slots[slot].connection = nil
-        freeSlots.append(slot)
-        connectionCount -= 1
+        if let seat = slots[slot]?.seat { budget.release(seat) }
+        slots.remove(slot: slot)
         finishStoppingIfDrained()
     }
 
@@ -274,9 +227,8 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
     /// first.
     private func renewSeats() {
         var used: [ConnectionBudget.Seat] = []
-        for slot in slots.indices where slots[slot].generation != slots[slot].renewedGeneration || feed.has(slot) {
-            slots[slot].renewedGeneration = slots[slot].generation
-            if let seat = slots[slot].seat { used.append(seat) }
+        for slot in slots.indices where slots.takeActivity(slot: slot) || feed.has(slot) {
+            if let seat = slots[slot]?.seat { used.append(seat) }
         }
         if !used.isEmpty { budget.renew(used) }
     }
@@ -288,38 +240,38 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
         switch step {
         case .respond: break
         case .write(let proposal, _):
-            slots[slot].request = .submitted(at: now)
-            service.write(proposal, for: Caller(sinks.writes, requestID: nextRequestID(slot: slot)))
+            slots.noteSubmission(slot: slot, at: now)
+            service.write(proposal, for: Caller(sinks.writes, requestID: slots.beginRequest(slot: slot)))
         case .query(let query, var options, isLarge: false, _):
             options.token = token(of: slot)
-            slots[slot].request = .submitted(at: now)
-            service.read(query, options, for: Caller(sinks.reads, requestID: nextRequestID(slot: slot)))
+            slots.noteSubmission(slot: slot, at: now)
+            service.read(query, options, for: Caller(sinks.reads, requestID: slots.beginRequest(slot: slot)))
         case .query(let query, var options, isLarge: true, _):
             options.token = token(of: slot)
             sendInTurn(sinks.reads, slot: slot) { [self, options, now] in
-                slots[slot].request = .submitted(at: now)
+                slots.noteSubmission(slot: slot, at: now)
                 // The client may have left while the read was queued.
                 let hasWaited = self.now > now
-                if hasWaited, slots[slot].connection?.hasGivenUp == true { noteInputClosed(slot: slot) }
+                if hasWaited, slots[slot]?.connection.hasLeftBeforeStart == true { noteInputClosed(slot: slot) }
                 service.read(query, options, for: $0)
             }
         case .readFolder(let query, _):
             sharedReads.read(
-                query, for: nextRequestID(slot: slot), of: source(of: slot), token: token(of: slot),
+                query, for: slots.beginRequest(slot: slot), of: source(of: slot), token: token(of: slot),
                 replyingTo: sinks.folders
-            ) { [self] in self.slot(of: $0) != nil }
+            ) { [self] in slots.slot(of: $0) != nil }
         case .administer(let request, let forwards, let stamp, _):
             service.administer(
                 request, forwards: forwards, stamp: stamp,
-                for: Caller(sinks.changes, requestID: nextRequestID(slot: slot)))
+                for: Caller(sinks.changes, requestID: slots.beginRequest(slot: slot)))
         case .report(let subject, let nodeName, _):
-            service.report(subject, of: nodeName, for: Caller(sinks.reports, requestID: nextRequestID(slot: slot)))
+            service.report(subject, of: nodeName, for: Caller(sinks.reports, requestID: slots.beginRequest(slot: slot)))
         case .catchUp(let bytes):
             guard holdBody(bytes, slot: slot) else { throw .tooManyBodies }
-            sharedReads.catchUp(for: nextRequestID(slot: slot), replyingTo: sinks.catchUps)
+            sharedReads.catchUp(for: slots.beginRequest(slot: slot), replyingTo: sinks.catchUps)
         case .backUp(let options, _): backUp(.begin(options), slot: slot)
         case .watch(let request, _, _):
-            guard let connection = slots[slot].connection else { return }
+            guard let connection = slots[slot]?.connection else { return }
             try feed.add(request, for: connection, slot: slot, of: source(of: slot))
             connection.markAsLongPoll()
         }
@@ -337,12 +289,12 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
         let left = options.commitTimeout - Self.tick * (now - retry.firstSentAt).ticks
         guard left > retry.pause else { return false }
         guard holdBody(proposal.bytes, slot: slot) else { return false }
-        let requestID = nextRequestID(slot: slot)
+        let requestID = slots.beginRequest(slot: slot)
         eventLoop.assumeIsolated().scheduleTask(in: retry.pause) { [self] in
-            guard let slot = self.slot(of: requestID) else { return }
+            guard let slot = slots.slot(of: requestID) else { return }
             releaseBody(slot: slot)
-            if slots[slot].connection?.hasGivenUp == false {
-                slots[slot].request = .submitted(at: retry.firstSentAt)
+            if slots[slot]?.connection.hasLeftBeforeStart == false {
+                slots.noteSubmission(slot: slot, at: retry.firstSentAt)
                 service.write(proposal, for: Caller(sinks.writes, requestID: requestID))
                 eventLoop.assumeIsolated().scheduleTask(in: left - retry.pause) { [self] in
                     connection(awaiting: requestID)?.complete(Reply(requestID: requestID, outcome: .unknown(.timedOut)))
@@ -358,17 +310,17 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
     /// Sends a request whose reply may be large, once the ``PageQueue`` admits it.
     private func sendInTurn<Outcome>(_ sink: ReplySink<Outcome>, slot: Int, _ send: @escaping (Caller<Outcome>) -> Void)
     {
-        let caller = Caller(sink, requestID: nextRequestID(slot: slot))
+        let caller = Caller(sink, requestID: slots.beginRequest(slot: slot))
         if pages.admit(caller.requestID, of: source(of: slot)) {
             send(caller)
         } else {
-            slots[slot].sendPage = { send(caller) }
+            slots[slot]?.sendPage = { send(caller) }
         }
     }
 
     private func readWaitingPages() {
         while let requestID = pages.next() {
-            if let slot = slot(of: requestID), let send = slots[slot].sendPage.take() {
+            if let slot = slots.slot(of: requestID), let send = slots[slot]?.sendPage.take() {
                 send()
             } else {
                 pages.end(requestID)
@@ -376,37 +328,25 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
         }
     }
 
-    /// Returns the id for the next request on `slot`, and invalidates the slot's earlier ids.
-    private func nextRequestID(slot: Int) -> UInt64 {
-        slots[slot].generation += 1
-        return currentRequestID(slot: slot)
-    }
-
-    private func currentRequestID(slot: Int) -> UInt64 { slots[slot].generation << Self.slotBits | UInt64(slot) }
-
     /// The client at `slot` has closed its side of the connection.
     func noteInputClosed(slot: Int) {
-        guard case .submitted(let tick) = slots[slot].request, now >= tick + Self.halfCloseGrace else { return }
-        abandoned.insert(currentRequestID(slot: slot))
-        slots[slot].request = .abandoned
+        slots.noteInputClosed(slot: slot, at: now)
     }
 
     /// Drops any future reply to the request in progress on `slot`, and cancels its pending retry or watch.
     func cancelRequest(slot: Int) {
         feed.remove(slot)
-        if case .submitted = slots[slot].request { abandoned.insert(currentRequestID(slot: slot)) }
-        slots[slot].request = .none
-        slots[slot].generation += 1
-        slots[slot].sendPage = nil
+        slots.cancelRequest(slot: slot)
+        slots[slot]?.sendPage = nil
         releaseBody(slot: slot)
     }
 
     // MARK: Shared resources
 
-    private func token(of slot: Int) -> TokenID { slots[slot].connection?.tokenID ?? 0 }
+    private func token(of slot: Int) -> TokenID { slots[slot]?.connection.tokenID ?? 0 }
 
     private func source(of slot: Int) -> SourceAddress {
-        var source = slots[slot].seat?.source ?? SourceAddress(nil)
+        var source = slots[slot]?.seat.source ?? SourceAddress(nil)
         source.token = token(of: slot).rawValue
         return source
     }
@@ -414,7 +354,7 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
     /// Reserves `count` more bytes for the body arriving at `slot`. Returns false if there is no room.
     func collect(_ count: Int, slot: Int) -> Bool {
         guard let displaced = bodies.take(count, for: slot, of: source(of: slot)) else { return false }
-        for slot in displaced { slots[slot].connection?.evictBody() }
+        for slot in displaced { slots[slot]?.connection.evictBody() }
         return true
     }
 
@@ -445,7 +385,7 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
     private func makeRoom(closing displaced: [Int]?) -> Bool {
         guard let displaced else { return false }
         // Their responses are partly sent, so no error response can follow.
-        for slot in displaced { slots[slot].connection?.close() }
+        for slot in displaced { slots[slot]?.connection.close() }
         return true
     }
 
@@ -464,7 +404,7 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
         let drained = eventLoop.makePromise(of: Void.self)
         self.drained = drained
         for slot in slots.indices {
-            slots[slot].connection?.stop()
+            slots[slot]?.connection.stop()
             deadlineChecks.set(slot, to: now)
         }
         feed.close()
@@ -474,7 +414,7 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
 
     func closeAll() {
         eventLoop.preconditionInEventLoop()
-        for slot in slots { slot.connection?.close() }
+        for slot in slots.indices { slots[slot]?.connection.close() }
     }
 
     private func startSweeping() {
@@ -487,18 +427,18 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
             if now.isMultiple(of: Self.renewalInterval) { renewSeats() }
             feed.tick()
             for slot in deadlineChecks.takeExpired(at: now) {
-                guard let connection = slots[slot].connection else { continue }
+                guard let connection = slots[slot]?.connection else { continue }
                 connection.checkDeadline()
                 deadlineChecks.set(slot, to: connection.exchange.nextCheck(after: now))
             }
-            for slot in SlotTimers.staggered(slots.count, every: checkInterval, at: now) {
-                slots[slot].connection?.checkAcknowledgements()
+            for slot in SlotTimers.staggered(slots.indices.count, every: checkInterval, at: now) {
+                slots[slot]?.connection.checkAcknowledgements()
             }
         }
     }
 
     private func finishStoppingIfDrained() {
-        guard let drained, connectionCount == 0 else { return }
+        guard let drained, slots.connectionCount == 0 else { return }
         sweeper?.cancel()
         storedSinks = nil
         sharedReads.stop()

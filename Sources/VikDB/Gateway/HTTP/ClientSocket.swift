@@ -33,28 +33,23 @@ enum ClientSocket {
         }
     }
 
-    /// How long a request on a half-closed connection may remain unread, in milliseconds.
-    private static let halfClosedTimeout: UInt32 = 200
     /// The kernel's numbers for the TCP states ESTABLISHED and CLOSE.
     private static let established: UInt8 = 1
     private static let closed: UInt8 = 7
 
-    /// Whether the client has abandoned the request that was just read. Call this on the channel's loop.
-    ///
-    /// After a freeze, a node finds requests that their clients have long since retried elsewhere and followed with
-    /// newer writes. The kernel knows that the client has closed its side before the node reads the EOF. Some clients
-    /// half-close right after a request and still wait for the response, so a half-close counts only if the request has
-    /// been unread for a while.
-    static func hasGivenUp(_ descriptor: NIOBSDSocket.Handle) -> Bool {
+    /// Call this on the channel's loop. A socket that cannot be queried counts as open.
+    static func state(of descriptor: NIOBSDSocket.Handle) -> ClientPresence.Socket {
         var info = tcp_info()
         var length = socklen_t(MemoryLayout<tcp_info>.size)
-        guard getsockopt(descriptor, Int32(IPPROTO_TCP), TCP_INFO, &info, &length) == 0 else { return false }
-        if info.tcpi_state == closed { return true }
-        let isHalfClosed = info.tcpi_state != established
-        return isHalfClosed && info.tcpi_last_data_recv > halfClosedTimeout
+        guard getsockopt(descriptor, Int32(IPPROTO_TCP), TCP_INFO, &info, &length) == 0 else { return .open }
+        switch info.tcpi_state {
+        case established: return .open
+        case closed: return .closed
+        default: return .halfClosed(idleTime: .milliseconds(Int64(info.tcpi_last_data_recv)))
+        }
     }
 
-    /// The socket for ``hasGivenUp(_:)``, whose query would take 10,000 instructions through NIO's futures. It is valid
+    /// The socket for ``state(of:)``, whose query would take 10,000 instructions through NIO's futures. It is valid
     /// only while the channel is active.
     static func descriptor(of channel: any Channel) -> NIOBSDSocket.Handle? {
         try? channel.pipeline.syncOperations.withUnsafeTransportIfAvailable(of: NIOBSDSocket.Handle.self) { $0 }

@@ -8,7 +8,7 @@ extension HTTPConnection {
 
     func complete(_ reply: Reply<WriteOutcome>) {
         guard let slot else { return }
-        timer?.stages = reply.stages
+        current.timer?.stages = reply.stages
         // Scheduling may evict other clients' bodies, but never calls back into this connection.
         advance { [loop] request throws(HTTPFailure) in
             try request.step(after: reply.outcome) { loop.schedule($0, slot: slot) }
@@ -24,9 +24,9 @@ extension HTTPConnection {
     }
 
     func complete(catchingUp outcome: ReadOutcome) {
-        if isCheckingToken { return checkToken(afterCatchingUp: outcome) }
+        if current.isCheckingToken { return checkToken(afterCatchingUp: outcome) }
         if let slot { loop.releaseBody(slot: slot) }
-        let isTooLate = request?.isForLeader == true && hasGivenUp
+        let isTooLate = current.request?.isForLeader == true && hasLeftBeforeStart
         advance { request throws(HTTPFailure) in
             guard !isTooLate else { throw .givenUp }
             defer { tokenID = request.tokenID }
@@ -36,7 +36,7 @@ extension HTTPConnection {
 
     /// Rejects a request whose body is still arriving, if its token does not allow it.
     private func checkToken(afterCatchingUp outcome: ReadOutcome) {
-        isCheckingToken = false
+        current.isCheckingToken = false
         advance { request throws(HTTPFailure) in
             try request.checkRoute(afterCatchingUp: outcome)
             tokenID = request.tokenID
@@ -53,7 +53,7 @@ extension HTTPConnection {
     }
 
     func complete(_ outcome: BackupOutcome) {
-        guard let slot, let request else { return }
+        guard let slot, let request = current.request else { return }
         switch outcome {
         case .part(let part, let index):
             if let failure = accessFailure() {
@@ -70,8 +70,8 @@ extension HTTPConnection {
     /// Takes the request's next step, if it has one, and then continues with queued input.
     private func advance(_ next: (ClientRequest) throws(HTTPFailure) -> RequestStep?) {
         do throws(HTTPFailure) {
-            if let request, let step = try next(request) {
-                try request.checkClient(before: step, hasLeft: hasLeft)
+            if let request = current.request, let step = try next(request) {
+                try request.checkClient(before: step, hasLeft: presence.hasLeftBetweenSteps(socket))
                 try take(step)
             }
         } catch {
@@ -92,16 +92,16 @@ extension HTTPConnection {
 
     func answer(_ failure: HTTPFailure) {
         var failure = failure
-        let isWrite = request?.endpoint.isWrite ?? isRejectedWrite
+        let isWrite = current.request?.endpoint.isWrite ?? current.isRejectedWrite
         if isWrite, failure.outcome == nil { failure.outcome = .notApplied }
-        if request?.hasOpenAttempt == true { failure.outcome = .unknown }
-        request?.noteEnd(with: failure)
-        answer(response(to: failure, of: request?.endpoint), closes: failure.closes, because: failure.message)
+        if current.request?.hasOpenAttempt == true { failure.outcome = .unknown }
+        current.request?.noteEnd(with: failure)
+        answer(response(to: failure, of: current.request?.endpoint), closes: failure.closes, because: failure.message)
     }
 
     private func response(to failure: HTTPFailure, of endpoint: Endpoint? = nil) -> Response {
-        var response = dialect.response(to: failure, of: endpoint)
-        response.offersBasic = response.status == .unauthorized && !mayShowDialog
+        var response = current.dialect.response(to: failure, of: endpoint)
+        response.offersBasic = response.status == .unauthorized && !current.mayShowDialog
         return response
     }
 
@@ -110,9 +110,9 @@ extension HTTPConnection {
         because reason: String? = nil
     ) {
         stopCheckingToken()
-        if dialect.needsCleanup { request?.cleanUp() }
+        if current.dialect.needsCleanup { current.request?.cleanUp() }
         // A stream that has begun cannot be followed by another response.
-        guard source == nil else { return close() }
+        guard current.source == nil else { return close() }
         guard let slot else { return close() }
         if response.hasLargeSharedBody, case .waiting(let framing) = exchange.state, !framing.omitsBody {
             guard loop.share(response.body, slot: slot) else { return answer(.tooManyAnswers) }
@@ -138,13 +138,13 @@ extension HTTPConnection {
         guard let part = rest.readSlice(length: GatewayOptions.countedAnswerBytes - 1) else {
             return perform(report(.partTaken))
         }
-        source = .sharedBody(rest)
+        current.source = .sharedBody(rest)
         write(part, isPart: true)
     }
 
     /// For the exchange, a shared body is one transfer with one deadline.
     private func continueAfterPart() {
-        guard case .sharedBody(let rest) = source else { return perform(report(.partTaken)) }
+        guard case .sharedBody(let rest) = current.source else { return perform(report(.partTaken)) }
         loop.eventLoop.assumeIsolated().execute { [self] in
             guard slot != nil else { return }
             sendPart(of: rest)
@@ -153,7 +153,7 @@ extension HTTPConnection {
     }
 
     func finishSharedBody(_ rest: ByteBuffer, slot: Int) {
-        source = nil
+        current.source = nil
         loop.stopSharing(slot: slot)
         guard case .respond(let framing) = report(.answer(closes: false)) else { return close() }
         // A slice would keep the whole body alive.
@@ -162,46 +162,46 @@ extension HTTPConnection {
     }
 
     private func record(_ status: HTTPStatus, because reason: String?) {
-        if let client { request?.audit(by: client, status, because: reason) }
-        if let timer, let request { loop.note(timer, request.method, request.endpoint, status) }
+        if let client { current.request?.audit(by: client, status, because: reason) }
+        if let timer = current.timer, let request = current.request {
+            loop.note(timer, request.method, request.endpoint, status)
+        }
     }
 
     private func endResponse(_ framing: ResponseFraming) {
         if framing.connection == .close { return linger() }
-        request = nil
-        isRejectedWrite = false
-        dialect = .native
-        allowedOrigin = nil
-        dropBody()
+        finishRequest()
     }
 
     private func encoded(_ response: Response, _ framing: ResponseFraming) -> ByteBuffer {
-        response.encoded(framing, loop.commonFields, allowing: allowedOrigin)
+        response.encoded(framing, loop.commonFields, allowing: current.allowedOrigin)
     }
 
     /// Sends part of a response, and requests the next part once the kernel has accepted this one.
-    private func send(_ part: ByteBuffer, isLast: Bool, from next: PartSource, at index: LogIndex, slot: Int) {
-        let isFirst = source == nil
-        source = isLast ? nil : next
+    private func send(
+        _ part: ByteBuffer, isLast: Bool, from next: RequestState.PartSource, at index: LogIndex, slot: Int
+    ) {
+        let isFirst = current.source == nil
+        current.source = isLast ? nil : next
         let isEnd = isLast || exchange.omitsBody
         switch report(isEnd ? .answer(closes: true) : .part) {
         case .respond, .none: break
         default: return close()
         }
-        if isFirst, var head = request?.head(at: index) {
-            head.extent = isHTTP10 ? .untilClose : .chunked
-            let framing = dialect.streamFraming(isHTTP10: isHTTP10)
+        if isFirst, var head = current.request?.head(at: index) {
+            head.extent = current.isHTTP10 ? .untilClose : .chunked
+            let framing = current.dialect.streamFraming(isHTTP10: current.isHTTP10)
             write(encoded(head, framing))
         }
         if !exchange.omitsBody {
-            let bytes = dialect.framed(part, isLast: isLast, isHTTP10: isHTTP10)
+            let bytes = current.dialect.framed(part, isLast: isLast, isHTTP10: current.isHTTP10)
             guard hold(bytes, slot: slot) else { return close() }
             write(bytes, isPart: !isEnd)
         }
         guard isEnd else { return }
-        if let client { request?.audit(by: client, .ok, because: nil) }
-        if case .backup(let id)? = source { loop.service.abandonBackup(id) }
-        source = nil
+        if let client { current.request?.audit(by: client, .ok, because: nil) }
+        if case .backup(let id)? = current.source { loop.service.abandonBackup(id) }
+        current.source = nil
         linger()
     }
 
@@ -247,10 +247,9 @@ extension HTTPConnection {
 
     /// After the last response, drops unhandled input and waits until all output is flushed to the kernel.
     func linger() {
-        request = nil
+        finishRequest()
         queue.removeAll()
         if exchange.ignoresInput { decoder.ignoreRest() }
-        dropBody()
         guard let context else { return }
         needsFlush = false
         hasHadTurn = false
@@ -265,27 +264,27 @@ extension HTTPConnection {
 
 extension HTTPConnection: WatcherConnection {
     func send(_ lines: ByteBuffer, isLast: Bool) {
-        guard let slot, request != nil else { return }
+        guard let slot, current.request != nil else { return }
         send(lines, isLast: isLast, from: .feed, at: 0, slot: slot)
         resume()
     }
 
     func accessFailure() -> HTTPFailure? {
         do throws(HTTPFailure) {
-            try request?.confirmAccess()
+            try current.request?.confirmAccess()
             return nil
         } catch {
             // The stream ends without an error response.
-            if case .feed = source { request?.noteEnd(with: error) }
+            if case .feed = current.source { current.request?.noteEnd(with: error) }
             return error
         }
     }
 
     func end(_ outcome: Result<WatchResult, HTTPFailure>) {
-        guard let slot, request != nil else { return }
+        guard let slot, current.request != nil else { return }
         loop.feed.remove(slot)
         // A waiter that has left must not go on to take a lock.
-        let isTooLate = request?.isForLeader == true && (input != .open || hasGivenUp)
+        let isTooLate = current.request?.isForLeader == true && presence.hasLeftDuringWait(socket)
         advance { request throws(HTTPFailure) in
             guard !isTooLate else { throw .givenUp }
             return try request.step(after: outcome.get())

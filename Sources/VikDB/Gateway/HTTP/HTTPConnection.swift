@@ -33,50 +33,11 @@ final class HTTPConnection: ChannelDuplexHandler {
     var client: AuditRecord.Client?
 
     @exclusivity(unchecked) var exchange: HTTPExchange
-    /// The request in progress. Nil until its method and target are known to be valid.
-    @exclusivity(unchecked) var request: ClientRequest?
-    /// The id of its valid token, or 0, under which the loop counts what the connection holds.
+    @exclusivity(unchecked) var current = RequestState()
+    /// The id of the last request's valid token, or 0. It outlasts the request, because the loop charges unread
+    /// responses to it.
     var tokenID: TokenID = 0
-    /// Whether the node is catching up to check the request's token while the body arrives.
-    var isCheckingToken = false
-    /// Its body so far, counted by ``GatewayLoop/collect(_:slot:)`` once it is large.
-    @exclusivity(unchecked) private var body: ByteBuffer?
-    /// The number of pieces in the body, less one per read, and their total size.
-    @exclusivity(unchecked) private var pieces = (count: 0, bytes: 0)
-    /// The request's origin, if that origin may read the response.
-    var allowedOrigin: String?
-    /// See ``RequestSource/mayShowDialog``.
-    var mayShowDialog = false
-    /// The request in progress is a write whose header fields were rejected.
-    var isRejectedWrite = false
-    var isHTTP10 = false
-    /// The API of the request in progress. It is known even if the request is rejected before it is routed.
-    var dialect = Dialect.native
-    /// Times the request in progress; nil without `-slow-request`.
-    var timer: RequestTimer?
-    /// The source of the response being streamed. While it is set, no other response can be sent.
-    var source: PartSource?
-
-    enum PartSource {
-        case backup(UInt64)
-        case feed
-        /// What is left of a body that other connections may be sending too.
-        case sharedBody(ByteBuffer)
-    }
-
-    enum Input {
-        case open
-        /// Closed right after a request, by a client that may still wait for the response.
-        case halfClosed
-        /// Closed while the client was waiting.
-        case abandoned
-    }
-
-    /// How soon after its request a client closes its side if it still waits for the response.
-    private static let halfCloseTime: TimeAmount = .milliseconds(20)
-    private(set) var input: Input = .open
-    /// When the last request was complete. Set only if its dialect ``Dialect/needsCleanup``.
-    private var requestTime: NIODeadline = .distantPast
+    private(set) var presence = ClientPresence()
 
     /// Starts small, because few clients pipeline requests.
     @exclusivity(unchecked) var queue = CircularBuffer<HTTPServerRequestPart>(initialCapacity: 1)
@@ -103,7 +64,7 @@ final class HTTPConnection: ChannelDuplexHandler {
 
     /// Marks the request as waiting for other clients' writes, so that it does not count as slow.
     func markAsLongPoll() {
-        timer = nil
+        current.timer = nil
         perform(report(.longWait))
     }
 
@@ -181,12 +142,12 @@ final class HTTPConnection: ChannelDuplexHandler {
             switch exchange.state {
             // The node executes the request anyway.
             case .waiting, .sending:
-                request?.audit(by: client, nil, because: "the connection ended before the answer")
+                current.request?.audit(by: client, nil, because: "the connection ended before the answer")
             case .idle, .receiving, .discarding, .lingering: break
             }
         }
-        if case .backup(let id)? = source { loop.service.abandonBackup(id) }
-        if dialect.needsCleanup { request?.cleanUp() }
+        if case .backup(let id)? = current.source { loop.service.abandonBackup(id) }
+        if current.dialect.needsCleanup { current.request?.cleanUp() }
         dropBody()
         if let slot { loop.remove(slot: slot) }
         slot = nil
@@ -215,8 +176,7 @@ final class HTTPConnection: ChannelDuplexHandler {
     }
 
     func channelReadComplete(context: ChannelHandlerContext) {
-        // The end of a read also ends a piece, regardless of the client's chunk sizes.
-        if pieces.count > 0 { pieces.count -= 1 }
+        current.pieces.noteEndOfRead()
         flush()
         endTurn()
     }
@@ -240,8 +200,8 @@ final class HTTPConnection: ChannelDuplexHandler {
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
         switch event {
         case ChannelEvent.inputClosed:
-            let isLate = dialect.needsCleanup && queue.isEmpty && loop.eventLoop.now > requestTime + Self.halfCloseTime
-            input = isLate ? .abandoned : .halfClosed
+            presence.noteInputClosed(
+                at: loop.eventLoop.now, awaitsLockRequest: current.dialect.needsCleanup && queue.isEmpty)
             if let slot { loop.noteInputClosed(slot: slot) }
             perform(report(.inputClosed))
             resume()
@@ -280,7 +240,7 @@ final class HTTPConnection: ChannelDuplexHandler {
         case .sendContinue: write(ByteBuffer(staticString: "HTTP/1.1 100 Continue\r\n\r\n"))
         case .serve: serve()
         case .askForPart:
-            guard let slot, let source else { return close() }
+            guard let slot, let source = current.source else { return close() }
             switch source {
             case .backup(let id): loop.backUp(.next(id), slot: slot)
             case .feed: loop.feed.partWasSent(slot)
@@ -328,11 +288,8 @@ final class HTTPConnection: ChannelDuplexHandler {
         case .head(let head): begin(head)
         case .body(let bytes):
             decoder.dueBodyBytes -= bytes.readableBytes
-            pieces.count += 1
-            pieces.bytes += bytes.readableBytes
-            // Parsing one piece costs as much as parsing a contiguous kilobyte.
-            let most = GatewayOptions.maxSmallPieces + pieces.bytes / GatewayOptions.leastPieceBytes
-            let areTooSmall = pieces.count > most
+            current.pieces.add(bytes: bytes.readableBytes)
+            let areTooSmall = current.pieces.areTooSmall
             switch report(.body(bytes.readableBytes)) {
             case .keepBody where areTooSmall:
                 answer(.badFraming("the body comes in chunks of a few bytes: send larger ones"))
@@ -348,14 +305,11 @@ final class HTTPConnection: ChannelDuplexHandler {
 
     /// Makes every decision that needs only the head: redirects, rejections, and the response to `Expect`.
     private func begin(_ head: HTTPRequestHead) {
-        isHTTP10 = head.version.minor == 0
-        dialect = Dialect(of: head.uri, loop.options)
-        pieces = (count: 0, bytes: 0)
-        stopCheckingToken()
+        current = RequestState(dialect: Dialect(of: head.uri, loop.options), isHTTP10: head.version.minor == 0)
         var framing = ResponseFraming(omitsBody: RequestMethod(head.method) == .head)
         if !head.isKeepAlive {
             framing.connection = .close
-        } else if isHTTP10 {
+        } else if current.isHTTP10 {
             framing.connection = .keepAlive
         }
         if isReserved, let slot {
@@ -364,12 +318,12 @@ final class HTTPConnection: ChannelDuplexHandler {
             if isReserved { framing.connection = .close }
         }
         if loop.options.slowThreshold != nil {
-            timer = RequestTimer(traceparent: head.headers.first(name: "traceparent"))
+            current.timer = RequestTimer(traceparent: head.headers.first(name: "traceparent"))
         }
         do throws(HTTPFailure) {
-            route(head, try RequestFields(head.headers, isHTTP10: isHTTP10), framing)
+            route(head, try RequestFields(head.headers, isHTTP10: current.isHTTP10), framing)
         } catch {
-            isRejectedWrite = Self.isWrite(head)
+            current.isRejectedWrite = Self.isWrite(head)
             if reportHead(framing, awaitsContinue: false) { answer(error) }
         }
     }
@@ -393,13 +347,14 @@ final class HTTPConnection: ChannelDuplexHandler {
         // No tunnel is opened, but the client may send tunnel data without waiting for the response.
         if case .CONNECT = head.method { framing.connection = .close }
         if fields.asksUpgrade, UpgradeEffect(head.headers) == .unclear { framing.connection = .close }
-        allowedOrigin = loop.browserRules.allowedOrigin(of: fields.source)
-        mayShowDialog = fields.source.mayShowDialog
+        current.allowedOrigin = loop.browserRules.allowedOrigin(of: fields.source)
+        current.mayShowDialog = fields.source.mayShowDialog
         guard reportHead(framing, awaitsContinue: fields.expectsContinue && fields.hasBody) else { return }
         do throws(HTTPFailure) {
             let request = try ClientRequest(
-                RequestMethod(head.method), head.uri, in: dialect, fields, from: context?.channel.remoteAddress, loop)
-            self.request = request
+                RequestMethod(head.method), head.uri, in: current.dialect, fields, from: context?.channel.remoteAddress,
+                loop)
+            current.request = request
             let requestLimits = try request.requestLimits(fields, isReserved: isReserved, isLocal: isLocal)
             tokenID = request.tokenID
             perform(report(.accepted(requestLimits)))
@@ -407,7 +362,7 @@ final class HTTPConnection: ChannelDuplexHandler {
             // by making up a token.
             let mayBeLarge = fields.hasBody && (fields.contentLength ?? .max) >= GatewayOptions.countedBodyBytes
             if let slot, request.needsCatchUp, requestLimits.keepsBody, mayBeLarge {
-                isCheckingToken = true
+                current.isCheckingToken = true
                 try loop.submit(.catchUp(heldBytes: 0), slot: slot)
             }
         } catch {
@@ -417,28 +372,34 @@ final class HTTPConnection: ChannelDuplexHandler {
 
     /// Drops the reply to a check that the body, or a response, has overtaken.
     func stopCheckingToken() {
-        guard isCheckingToken, let slot else { return }
-        isCheckingToken = false
+        guard current.isCheckingToken, let slot else { return }
+        current.isCheckingToken = false
         loop.cancelRequest(slot: slot)
     }
 
     private func keep(_ bytes: ByteBuffer) {
-        let before = body?.readableBytes ?? 0
+        let before = current.body?.readableBytes ?? 0
         let count = before + bytes.readableBytes
         if count >= GatewayOptions.countedBodyBytes {
             let uncounted = before < GatewayOptions.countedBodyBytes ? count : bytes.readableBytes
             guard let slot, loop.collect(uncounted, slot: slot) else { return rejectBody() }
         }
-        if body == nil {
-            body = bytes
+        if current.body == nil {
+            current.body = bytes
         } else {
-            body?.writeImmutableBuffer(bytes)
+            current.body?.writeImmutableBuffer(bytes)
         }
     }
 
-    func dropBody() {
-        guard let count = body?.readableBytes else { return }
-        body = nil
+    /// Forgets the request in progress. The rest of its body may still arrive, so its pieces go on being counted.
+    func finishRequest() {
+        dropBody()
+        current = RequestState(pieces: current.pieces)
+    }
+
+    private func dropBody() {
+        guard let count = current.body?.readableBytes else { return }
+        current.body = nil
         if let slot, count >= GatewayOptions.countedBodyBytes { loop.releaseBody(slot: slot) }
     }
 
@@ -449,14 +410,14 @@ final class HTTPConnection: ChannelDuplexHandler {
     /// Responds to a complete request, or hands it to the node.
     private func serve() {
         guard slot != nil else { return close() }
-        timer?.start = MonotonicClock.now
-        if dialect.needsCleanup { requestTime = loop.eventLoop.now }
+        current.timer?.start = MonotonicClock.now
+        if current.dialect.needsCleanup { presence.noteLockRequest(at: loop.eventLoop.now) }
         do throws(HTTPFailure) {
-            if request?.isForLeader == true, hasGivenUp { throw .givenUp }
-            let body = body ?? Self.noBody
+            if current.request?.isForLeader == true, hasLeftBeforeStart { throw .givenUp }
+            let body = current.body ?? Self.noBody
             dropBody()
             stopCheckingToken()
-            if let step = try request?.serve(body) { try take(step) }
+            if let step = try current.request?.serve(body) { try take(step) }
         } catch {
             answer(error)
         }
@@ -467,33 +428,25 @@ final class HTTPConnection: ChannelDuplexHandler {
         case .malformed:
             guard let malformation else { return close() }
             answer(malformation)
-        case .bodyTooLarge: answer(request?.bodyFailure ?? .bodyWithoutUse)
+        case .bodyTooLarge: answer(current.request?.bodyFailure ?? .bodyWithoutUse)
         case .bodyTooSlow: answer(.bodyTooSlow)
         case .noReply:
-            guard let slot, let request else { return close() }
+            guard let slot, let request = current.request else { return close() }
             loop.cancelRequest(slot: slot)
             answer(.unanswered(request.endpoint))
         case .noRequest: answer(.tooManyConnections(loop.budget.maxConnections))
         }
     }
 
-    /// Whether the client has stopped waiting for the response.
-    var hasGivenUp: Bool {
-        guard let context else { return true }
-        guard let descriptor else { return false }
+    var socket: ClientPresence.Socket {
+        guard let context else { return .closed }
+        guard let descriptor else { return .open }
         // Once the channel is closed, its descriptor may be another's.
-        guard context.channel.isActive else { return true }
-        return ClientSocket.hasGivenUp(descriptor)
+        guard context.channel.isActive else { return .closed }
+        return ClientSocket.state(of: descriptor)
     }
 
-    /// Like ``hasGivenUp``, for a request that is under way. The kernel may know before the loop does.
-    var hasLeft: Bool {
-        switch input {
-        case .open: hasGivenUp
-        case .halfClosed: false
-        case .abandoned: true
-        }
-    }
+    var hasLeftBeforeStart: Bool { ClientPresence.hasLeftBeforeStart(socket) }
 
     /// Whether the client is on this machine. NIO asked the system for the address when it accepted the connection.
     private var isLocal: Bool { context?.channel.remoteAddress?.isLoopback ?? false }

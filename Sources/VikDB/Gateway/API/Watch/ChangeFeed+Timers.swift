@@ -65,7 +65,7 @@ extension ChangeFeed {
     /// Without progress lines, no failed write reveals that a client has left.
     private func checkPresence(of subscription: Subscription) {
         guard subscription.watcher.isPoll || subscription.watcher.isSilent else { return }
-        if subscription.connection.hasGivenUp {
+        if subscription.connection.hasLeftBeforeStart {
             enqueue(.end(subscription, .unavailable, .halfClosedWhileWaiting))
         } else if subscription.watcher.isSilent {
             subscription.connection.markAsLongPoll()

@@ -56,7 +56,7 @@ protocol WatcherConnection: AnyObject {
     /// Why the client may no longer see what it watches; nil if it may.
     func accessFailure() -> HTTPFailure?
     /// Whether the client has stopped waiting.
-    var hasGivenUp: Bool { get }
+    var hasLeftBeforeStart: Bool { get }
 }
 
 /// Divides `-max-answer-memory` among the watchers of one loop: a quarter for cached changes, and half for parts that

@@ -15,7 +15,7 @@ import VikWire
     private static func create(_ name: String, at node: ShellHarness) -> AuthorizationStamp {
         _ = node.propose(Proposal(.create(name: name, secret, Rights([.write([])]))))
         node.run(.log, .apply)
-        let version = node.engine.tokens.version
+        let version = node.engine.stateMachine.tokens.version
         return AuthorizationStamp(token: TokenID(createdAt: version), version: version)
     }
 
@@ -141,8 +141,8 @@ import VikWire
         let node = try ShellHarness(members: 3)
         node.elect()
         node.run(.log, .apply)
-        _ = node.engine.tokens.apply(.create(name: "ops", Self.secret, Rights([.admin])), at: 2)
-        _ = node.engine.tokens.apply(.delete(name: "ops"), at: 3)
+        _ = node.engine.stateMachine.tokens.apply(.create(name: "ops", Self.secret, Rights([.admin])), at: 2)
+        _ = node.engine.stateMachine.tokens.apply(.delete(name: "ops"), at: 3)
         let change = node.administer(.remove(nodeName: "node3"), stamp: AuthorizationStamp(token: 2, version: 2))
         node.run()
         guard case .notChanged(.busy(let why))? = node.outcome(of: change), why.contains("tokens") else {

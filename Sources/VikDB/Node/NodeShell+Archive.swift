@@ -8,7 +8,9 @@ extension NodeShell {
     func monitorArchive() {
         if let index = reads.takeLowestLogRequest() { archive.noteRequest(after: index, at: now) }
         guard phase == .running, !installation.isReplacing else { return }
-        guard let (archived, searched) = archive.update(lanes.engine.archive, applied: applied) else { return }
+        guard let (archived, searched) = archive.update(lanes.engine.stateMachine.archive, applied: applied) else {
+            return
+        }
         lanes.runRead(.fetch) { [lanes] () throws(StorageError) in
             .archiveScan(try ArchiveScan(lanes.engine, lanes.log, archived: archived, after: searched))
         } onError: { _ in

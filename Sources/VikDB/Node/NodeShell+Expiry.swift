@@ -43,7 +43,7 @@ extension NodeShell {
 
     /// Scans for due deadlines or proposes a clock entry, whichever the ``Timekeeper`` wants next.
     private func expire() {
-        let firstNew = lanes.engine.takeFirstNewDeadline()
+        let firstNew = lanes.engine.stateMachine.takeFirstNewDeadline()
         switch expiry.time.step(applied: applied, firstNew: firstNew) {
         case .scan(let start):
             let served = expiry.time.served
@@ -104,7 +104,7 @@ extension NodeShell {
     // MARK: Stale records
 
     private func cleanUp() {
-        let writes = lanes.engine.clientWriteCount
+        let writes = lanes.engine.stateMachine.clientWriteCount
         switch expiry.cleanup.step(applied: applied, writes: writes, isDiskFull: disk.isFull, now: now) {
         case .scan(let position):
             let limit = options.maxRecordsPerEntry

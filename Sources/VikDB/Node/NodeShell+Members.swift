@@ -34,7 +34,7 @@ extension NodeShell {
             return reject(.notLeader(leader: leaderHello?.apiAddress))
         }
         guard knowsNewestTokens() else { return reject(.busy("the leader has not applied earlier entries yet")) }
-        guard lanes.engine.tokens.honors(stamp) else {
+        guard lanes.engine.stateMachine.tokens.honors(stamp) else {
             return reject(.busy("the tokens have changed since this request was checked; try again"))
         }
         do throws(AdminRejection) {

@@ -67,8 +67,8 @@ extension NodeShell {
         let token = request.stamp.token
         events.receivedForwarded(
             change, from: member,
-            token: token == .root ? "(its root token)" : lanes.engine.tokens.name(of: token))
-        let sink = ReplySink<AdminOutcome> { [lanes] in lanes.post(.forwardedChangesEnded(member, $0)) }
+            token: token == .root ? "(its root token)" : lanes.engine.stateMachine.tokens.name(of: token))
+        let sink = ReplySink<AdminOutcome> { [lanes] in lanes.post(.peer(.forwardedChangesEnded(member, $0))) }
         administer(change, forwards: false, request.stamp, Caller(sink, requestID: request.id))
     }
 

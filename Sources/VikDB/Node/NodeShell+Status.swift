@@ -36,7 +36,8 @@ extension NodeShell {
         let logBytes = lanes.log.bytesOnDisk
         let members = memberStatuses
         let trouble = trouble
-        let tokenMode: TokenMode = lanes.engine.tokens.version > 0 ? lanes.engine.tokens.policy.mode : .off
+        let tokenMode: TokenMode =
+            lanes.engine.stateMachine.tokens.version > 0 ? lanes.engine.stateMachine.tokens.policy.mode : .off
         status.board.update { status in
             status.memtableBytes = engine.memtableBytes
             status.tableCount = engine.tableCount
@@ -70,8 +71,8 @@ extension NodeShell {
         status.metrics.waitingReads = reads.queue.count
         status.metrics.unappliedEntries = UInt64(core.commit.entries(after: applied))
         status.metrics.logWrittenBytes = lanes.log.writtenBytes
-        if lanes.engine.tokens.version > 0 {
-            status.metrics.tokens = lanes.engine.tokens.count
+        if lanes.engine.stateMachine.tokens.version > 0 {
+            status.metrics.tokens = lanes.engine.stateMachine.tokens.count
             status.metrics.tokenMode = tokenMode
         }
         status.metrics.freeBytes = disk.freeBytes

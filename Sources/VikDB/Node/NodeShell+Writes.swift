@@ -193,7 +193,7 @@ extension NodeShell {
         if writes.neededLevel > level {
             for write in writes.lower(to: level) { reject(write, .notEnabled) }
         }
-        let tokens = lanes.engine.tokens
+        let tokens = lanes.engine.stateMachine.tokens
         // The version is 0 until the first command that changes access tokens.
         if tokens.version > 0 {
             for write in writes.removeOutdated(unless: tokens.honors) { reject(write, .tokensChanged) }

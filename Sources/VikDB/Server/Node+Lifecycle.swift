@@ -55,7 +55,8 @@ extension Node {
                 inbox: inbox, board: board, certificates: certificates, logger: logger, whenReplaced: whenReplaced)
             let loop = try wait(on: eventLoop, own) { parts.startLoop(on: eventLoop, ended) }
             let node = Node(
-                identity: identity, tokens: stores.recovered.engine.tokens, cutoffs: stores.recovered.engine.cutoffs,
+                identity: identity, tokens: stores.recovered.engine.stateMachine.tokens,
+                cutoffs: stores.recovered.engine.stateMachine.cutoffs,
                 stores: stores.identity, inbox: inbox,
                 board: board, executor: executor,
                 api: api, certificates: certificates,

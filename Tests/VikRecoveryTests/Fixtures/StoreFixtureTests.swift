@@ -119,7 +119,7 @@ struct StoreFixtureTests {
         #expect(core.configuration.map { ExpectedStore.Members($0) } == newest)
 
         try store.apply(entries, through: expected.commit)
-        let stored = try store.engine.storedConfiguration()
+        let stored = try store.engine.view().storedConfiguration()
         let members = try stored.map { ExpectedStore.Members(try Configuration(from: ByteBuffer(bytes: $0.bytes))) }
         #expect(members == expected.configuration && stored?.version == expected.configurationVersion)
         store.model = Model(try ClusterModel(of: store.engine), configuration: stored)

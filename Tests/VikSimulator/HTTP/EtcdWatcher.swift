@@ -84,7 +84,8 @@ final class EtcdWatcher {
 
     /// Whether the node certainly has all that the watches need. Previous values may be missing from its history.
     private func canServe(after revision: LogIndex, _ process: SimulatedProcess) -> Bool {
-        let oldest = max(process.log.base.index, process.engine.installedIndex, process.engine.cutoffs.forgotten)
+        let oldest = max(
+            process.log.base.index, process.engine.installedIndex, process.engine.stateMachine.cutoffs.forgotten)
         let hasMetadata = workload.profile.firstLevel >= .counters
         let needsHistory = watches.contains(where: \.wantsPrevious)
         return oldest <= revision && hasMetadata && !needsHistory && workload.profile.fullDiskChance == 0

@@ -173,7 +173,8 @@ final class HTTPWatcher {
         simulation.coverage[.goneWatches] += 1
         // A full disk costs the effects of large deletes.
         if workload.profile.fullDiskChance == 0,
-            max(process.log.base.index, process.engine.installedIndex, process.engine.cutoffs.forgotten) <= position
+            max(process.log.base.index, process.engine.installedIndex, process.engine.stateMachine.cutoffs.forgotten)
+                <= position
         {
             simulation.fail("\(process.node.nodeName) calls entry \(position + 1) gone, but has it")
         }

@@ -139,8 +139,8 @@ private final class SimulatedService: KeyValueService {
 
     init(board: StatusBoard, engine: Engine, seed: UInt64) {
         self.board = board
-        tokens = engine.tokens
-        cutoffs = engine.cutoffs
+        tokens = engine.stateMachine.tokens
+        cutoffs = engine.stateMachine.cutoffs
         random = Mutex(SplitMix64(seed: seed))
     }
 

@@ -22,7 +22,7 @@ struct EngineTests {
         #expect(try engine.apply([noOp, configuration]) == [nil, nil])
         #expect(try engine.apply([command]) == [.applied(operations: 3)])
         #expect(engine.appliedIndex == 3)
-        #expect(try engine.storedConfiguration() == StoredValue(bytes: Array("members".utf8), version: 2))
+        #expect(try engine.view().storedConfiguration() == StoredValue(bytes: Array("members".utf8), version: 2))
         let last = try engine.view().execute(.get(key: [1]))
         #expect(last == .value(StoredValue(bytes: [3], version: 3)))
         try engine.flush()

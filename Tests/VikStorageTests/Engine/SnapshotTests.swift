@@ -95,7 +95,7 @@ struct SnapshotTests {
         for engine in [target, try Engine.open(fileSystem)] {
             #expect(try engine.view().items() == [RangePage.Item(key: Array("both".utf8), value: [6], version: 20)])
             #expect(try engine.get("old1") == nil)
-            #expect(try engine.storedConfiguration() == StoredValue(bytes: [5], version: 1))
+            #expect(try engine.view().storedConfiguration() == StoredValue(bytes: [5], version: 1))
             #expect(engine.flushed == position && engine.appliedIndex == 20 && engine.installedIndex == 20)
             #expect(engine.statistics.sealedMemtables == 0 && engine.statistics.levels[6].tables == 1)
         }

@@ -191,12 +191,14 @@ package func expectEqual(_ engine: Engine, _ model: Model, _ comment: Comment? =
         let result = try view.execute(.get(key: key))
         try #require(result == .value(model.cluster.told(key)), comment)
     }
-    let configuration = try engine.storedConfiguration()
+    let configuration = try engine.view().storedConfiguration()
     try #require(configuration == model.configuration, comment)
     let access = model.cluster.access
-    try #require(engine.tokens.policy.mode == access.mode && engine.tokens.count == access.tokens.count, comment)
+    try #require(
+        engine.stateMachine.tokens.policy.mode == access.mode
+            && engine.stateMachine.tokens.count == access.tokens.count, comment)
     for (name, holder) in access.tokens {
-        try #require(engine.tokens.token(named: name).map(TokenModel.Holder.init) == holder, comment)
+        try #require(engine.stateMachine.tokens.token(named: name).map(TokenModel.Holder.init) == holder, comment)
     }
 }
 

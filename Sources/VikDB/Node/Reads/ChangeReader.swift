@@ -19,7 +19,7 @@ extension NodeLanes {
         if maxBytes > 0 {
             guard let read = try readChanges(after: index, maxBytes: maxBytes, in: view) else { return nil }
             batch = read
-        } else if index < engine.cutoffs.forgotten {
+        } else if index < engine.stateMachine.cutoffs.forgotten {
             return nil
         } else if try view.hasTrimmedEffects(of: index + 1) {
             return nil
@@ -42,7 +42,9 @@ extension NodeLanes {
         var batch = ChangeBatch(through: index)
         var expandedBytes = 0
         for entry in entries {
-            guard expandedBytes < maxBytes, let changes = try engine.changes(of: entry, view) else { break }
+            guard expandedBytes < maxBytes, let changes = try engine.stateMachine.changes(of: entry, view) else {
+                break
+            }
             if !changes.isEmpty { batch.entries.append(ChangeBatch.Entry(index: entry.index, changes: changes)) }
             expandedBytes += changes.reduce(0) { $0 + $1.bytes }
             batch.through = entry.index

@@ -162,8 +162,8 @@ final class QueryRunner: Sendable {
         let floor: LogIndex =
             switch query.reach {
             case .all: 0
-            case .uncompacted: lanes.engine.cutoffs.compacted
-            case .recent: max(lanes.engine.cutoffs.compacted, lanes.log.base.index)
+            case .uncompacted: lanes.engine.stateMachine.cutoffs.compacted
+            case .recent: max(lanes.engine.stateMachine.cutoffs.compacted, lanes.log.base.index)
             }
         return switch try lanes.engine.execute(query, in: view, floor: floor, isStale: isStale) {
         case .found(let result, let index): .served(result, index: index)
@@ -210,7 +210,7 @@ final class QueryRunner: Sendable {
         guard case (let view, .scan(let owner))? = pins.view(id) else { return .notServed(.gone) }
         // Another token could otherwise end the scan. A read without a token means that tokens are not enforced.
         let mayContinue = owner == token || owner == 0 || token == 0
-        guard mayContinue, view.index >= lanes.engine.cutoffs.forgotten else { return .notServed(.gone) }
+        guard mayContinue, view.index >= lanes.engine.stateMachine.cutoffs.forgotten else { return .notServed(.gone) }
         let outcome = try read(view.with(current.state.access))
         guard case .served(.page(var page), let index) = outcome else { return outcome }
         let isLastPage = page.next == nil
@@ -232,7 +232,8 @@ final class QueryRunner: Sendable {
             }
             return .served(.listing(page), index: current.index)
         }
-        guard case (let view, .listings)? = pins.view(position.pin), position.index >= lanes.engine.cutoffs.forgotten
+        guard case (let view, .listings)? = pins.view(position.pin),
+            position.index >= lanes.engine.stateMachine.cutoffs.forgotten
         else { return .notServed(.gone) }
         var page = try view.view(at: position.index).with(current.state.access).page(query)
         page.next?.pin = position.pin

@@ -218,7 +218,7 @@ struct SnapshotInstallation {
             } catch .full {
                 return .snapshotInstallation(.keptLog)
             }
-            return .snapshotInstallation(.replacedLog(try RecoveredNode.storedConfiguration(of: engine)))
+            return .job(.snapshotInstallation(.replacedLog(try RecoveredNode.storedConfiguration(of: engine))))
         }
     }
 

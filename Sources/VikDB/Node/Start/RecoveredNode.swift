@@ -93,7 +93,7 @@ package struct RecoveredNode {
     private static func storedConfiguration(
         of engine: Engine, path: String
     ) throws(StorageError) -> IndexedConfiguration? {
-        guard let stored = try engine.storedConfiguration() else { return nil }
+        guard let stored = try engine.view().storedConfiguration() else { return nil }
         return IndexedConfiguration(
             index: stored.version, configuration: try decode(ByteBuffer(bytes: stored.bytes), path: path))
     }

@@ -238,4 +238,31 @@ extension Engine {
         // Released outside the lock, because freeing a memtable's memory is slow.
         withExtendedLifetime(previous) {}
     }
+
+    /// Allows the effects of entries up to `index` to be dropped, because the log no longer has them. Thread-safe.
+    package func forgetEffects(through index: LogIndex) {
+        effectsFloor.store(index, ordering: .relaxed)
+    }
+
+    /// Sets whether flushes and merges trim large effects. The log keeps the tiny entry of a range delete for a long
+    /// time, and its effects are as large as the deleted keys. Thread-safe.
+    package func trimEffects(_ isOn: Bool) {
+        trimsEffects.store(isOn, ordering: .relaxed)
+    }
+
+    /// The last entry that changed the tokens or forgot history. Safe on any thread.
+    package var lastAccessChange: LogIndex {
+        max(stateMachine.lastTokenChange, published.withLock { $0.history.forgottenAt })
+    }
+
+    /// Seals the active memtable if it has the ``lastAccessChange``, unless another is waiting to be flushed. A
+    /// restarted node goes by its tables until it has replayed its log.
+    package func requestFlushOfAccessChanges() {
+        writer.withLock { writer in
+            guard lastAccessChange > writer.sealedIndex, writer.failure == nil,
+                published.withLock({ $0.state.sealed.isEmpty })
+            else { return }
+            seal(&writer, capacity: options.memtableMaxBytes)
+        }
+    }
 }

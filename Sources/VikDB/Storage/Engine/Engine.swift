@@ -60,7 +60,7 @@ package final class Engine: Sendable {
     let writer: Mutex<Writer>
     let maintenance: Mutex<TableMaintenance>
     let published: Mutex<Published>
-    let stateMachine = StateMachine()
+    package let stateMachine: StateMachine
     let applied: Atomic<LogIndex>
     private let appliedBytes = Atomic<UInt64>(0)
     /// Merges drop the effects of transactions up to this log index.
@@ -84,8 +84,8 @@ package final class Engine: Sendable {
         options.check()
         let engine = Engine(
             try TableMaintenance(directory: directory, fileSystem: fileSystem, options: options), options)
-        try engine.loadRecords(from: engine.view())
-        engine.writer.withLock { engine.loadRecordsForMetrics(&$0) }
+        try engine.stateMachine.loadRecords(from: engine.view(), of: engine)
+        engine.writer.withLock { engine.stateMachine.loadRecordsForMetrics(of: engine, &$0) }
         return engine
     }
 
@@ -93,6 +93,7 @@ package final class Engine: Sendable {
         self.options = options
         droppedRecord = maintenance.droppedRecord
         storage = maintenance.storage
+        stateMachine = StateMachine(directory: storage.directory)
         let version = maintenance.version
         let flushed = version.metadata.flushed
         arenas = ArenaPool(arenaBytes: options.memtableMaxBytes, maxArenas: 1 + options.maxSealedMemtables)
@@ -154,7 +155,7 @@ package final class Engine: Sendable {
             guard reads < options.maxReadsPerRun else { break }
             precondition(entry.index == writer.applied.index + 1, "entries are applied one after another")
             do throws(StorageError) {
-                results.append(try apply(entry, along, &writer, &reads))
+                results.append(try stateMachine.apply(entry, along, in: self, &writer, &reads))
             } catch {
                 writer.failure = error
                 throw error

@@ -1,11 +1,12 @@
 import Synchronization
 import VikWire
 
-// Code in the Engine folder uses nothing of the state machine but this file and three methods of `Engine`:
+// Code in the Engine folder uses nothing of the state machine but this file and these methods:
 //
-// - `apply(_:_:_:_:)`, which writes one entry into the memtable;
-// - `loadRecords(from:)`, before the engine uses tables that it has opened or installed;
-// - `loadRecordsForMetrics(_:)`, once it uses them.
+// - `apply(_:_:in:_:_:)`, which writes one entry into the memtable;
+// - `loadRecords(from:of:)`, before the engine uses tables that it has opened or installed;
+// - `loadRecordsForMetrics(of:_:)`, once it uses them;
+// - `read(_:in:oldest:isStale:now:)` and `historyExtent(in:oldest:)`, for queries about earlier states.
 //
 // This is not a protocol, because some calls are made for every entry or key and must be inlined.
 
@@ -24,6 +25,11 @@ extension StateMachine {
 
     /// How many bytes longer than a user key a record's key can be.
     static var maxKeyOverhead: Int { ClusterRecord.maxOverhead }
+
+    static var configurationKey: [UInt8] { ClusterRecord.configuration.key }
+
+    /// The records to remove when the data becomes that of a new cluster, of which no archive has anything yet.
+    var keysNotInheritedByNewCluster: [[UInt8]] { archive == nil ? [] : [ClusterRecord.archivedIndex.key] }
 
     /// - Parameter key: without the space and the trailer of an internal key.
     static func kind(ofRecord key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) -> RecordKind {
@@ -77,6 +83,8 @@ extension StateMachine.ApplyState {
 extension StateMachine {
     /// History must not keep the states before this index.
     var forgottenIndex: LogIndex { cutoffs.forgotten }
+
+    var lastTokenChange: LogIndex { tokens.version }
 
     /// How many keys and expiry records were written or removed since the engine was opened. Renewals do not count.
     var keyChanges: UInt64 { clientWrites.load(ordering: .acquiring) + endedKeyCount + staleRecordCount }

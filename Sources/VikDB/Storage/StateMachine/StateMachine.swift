@@ -1,9 +1,12 @@
 import Synchronization
 import VikWire
 
-/// What the state machine keeps in memory: copies of some cluster records, and counters. Each ``Engine`` has one.
-/// Thread-safe.
-final class StateMachine: Sendable {
+/// Decides what each log entry does to the keys and to the cluster's records, and writes that into its ``Engine``. Each
+/// feature has an extension, and `StateMachine+Entries.swift` chooses among them. In memory it keeps copies of some
+/// cluster records, and counters. Thread-safe.
+package final class StateMachine: Sendable {
+    typealias Writer = Engine.Writer
+
     /// The part that only the applying thread uses, under the lock of the engine's writer.
     struct ApplyState {
         /// The level of the newest configuration applied; nil until a transaction needs it.
@@ -30,8 +33,10 @@ final class StateMachine: Sendable {
         var archive: ArchiveRecord?
     }
 
-    let tokens = TokenRegistry()
-    let cutoffs = HistoryCutoffRegistry()
+    /// Of the engine's tables, for errors.
+    let directory: String
+    package let tokens = TokenRegistry()
+    package let cutoffs = HistoryCutoffRegistry()
     let published = Mutex(PublishedRecords())
     /// The counters of ``ApplyState``, as of the last batch of entries.
     let endedKeys = Atomic<UInt64>(0)
@@ -39,6 +44,10 @@ final class StateMachine: Sendable {
     let clientWrites = Atomic<UInt64>(0)
     /// Signed, because `Atomic.min` treats a large unsigned number as negative (Swift 6.3).
     let firstNewDeadline = Atomic<Int64>(.max)
+
+    init(directory: String) {
+        self.directory = directory
+    }
 
     func publishRecords(_ state: inout ApplyState) {
         guard state.hasNews else { return }

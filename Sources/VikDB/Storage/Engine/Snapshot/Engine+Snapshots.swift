@@ -1,3 +1,4 @@
+import NIOCore
 import Synchronization
 import VikPlatform
 import VikWire
@@ -38,6 +39,22 @@ extension Engine {
         }
     }
 
+    /// Turns the data into the state of a new cluster that continues after `position`. This is a single manifest edit,
+    /// so a crash leaves either the old state or the new one. The log must then be reset to follow `position`.
+    ///
+    /// No node may be running on the store, and all applied entries must have been flushed.
+    ///
+    /// - Parameter configuration: the payload of the new cluster's configuration.
+    /// - Throws: ``StorageError`` if a file cannot be written. The store must then be reopened.
+    package func beginAnew(after position: FlushedPosition, configuration: ByteBuffer) throws(StorageError) {
+        precondition(flushed.index == appliedIndex, "unflushed entries would be lost")
+        let removed = stateMachine.keysNotInheritedByNewCluster
+        try replaceState(at: position) { maintenance throws(StorageError) in
+            try maintenance.beginAnew(
+                after: position, setting: StateMachine.configurationKey, to: configuration, removing: removed)
+        }
+    }
+
     /// Replaces the state with the one that `edit` installs, which is at a later position.
     func replaceState(
         at position: FlushedPosition, _ edit: (inout TableMaintenance) throws(StorageError) -> Void
@@ -53,7 +70,7 @@ extension Engine {
             let memtable = Memtable(capacity: options.memtableMaxBytes, pool: arenas)
             let state = ReadState(active: memtable, sealed: [], version: version)
             let view = EngineView(index: position.index, state: state, gaps: KeyGaps())
-            try loadRecords(from: view)
+            try stateMachine.loadRecords(from: view, of: self)
             writer = Writer(
                 memtable: memtable, applied: position, sealedIndex: position.index, appliedBytes: writer.appliedBytes,
                 gaps: KeyGaps(minSteps: options.minGapSteps), stateMachine: writer.stateMachine.withoutRecords)
@@ -68,7 +85,7 @@ extension Engine {
             }
             tombstoneLimit.store(version.metadata.tombstonesWorthFlushing(options), ordering: .relaxed)
             withExtendedLifetime(previous) {}
-            loadRecordsForMetrics(&writer)
+            stateMachine.loadRecordsForMetrics(of: self, &writer)
         }
     }
 }

@@ -3,11 +3,13 @@ import VikPlatform
 import VikWire
 
 /// How far the cluster's archive reaches.
-extension Engine {
+extension StateMachine {
     /// Nil unless an archiver has reported. Safe on any thread.
-    package var archive: ArchiveRecord? { stateMachine.published.withLock { $0.archive } }
+    package var archive: ArchiveRecord? { published.withLock { $0.archive } }
 
-    func apply(_ command: ArchiveCommand, at index: LogIndex, _ writer: inout Writer) throws(StorageError) {
+    func applyArchiveCommand(_ command: ArchiveCommand, at index: LogIndex, in engine: Engine, _ writer: inout Writer)
+        throws(StorageError)
+    {
         var record = archive
         switch command {
         case .archived(let through, let backup):
@@ -16,10 +18,10 @@ extension Engine {
         case .withdrawn: if record != nil { record = ArchiveRecord() }
         case .stopMonitoring: record = nil
         }
-        var evaluation = try evaluation(at: index, try clock(&writer), &writer)
+        var evaluation = try beginEvaluation(at: index, in: engine, &writer)
         evaluation.set(.archivedIndex, record?.bytes)
-        write(evaluation, nil, &writer)
-        stateMachine.published.withLock { [record] in $0.archive = record }
+        write(evaluation, nil, in: engine, &writer)
+        published.withLock { [record] in $0.archive = record }
     }
 
     /// Called after the tables were opened or replaced.
@@ -27,6 +29,6 @@ extension Engine {
         let stored = try view.get(.system, ClusterRecord.archivedIndex.key)
         let record = stored.flatMap { ArchiveRecord($0.bytes) }
         guard stored == nil || record != nil else { throw .damagedRecord("the archived index") }
-        stateMachine.published.withLock { $0.archive = record }
+        published.withLock { $0.archive = record }
     }
 }

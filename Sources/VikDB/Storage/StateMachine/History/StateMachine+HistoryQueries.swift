@@ -1,44 +1,14 @@
-import Synchronization
 import VikPlatform
 import VikWire
 
 /// Executes queries about earlier states. Safe on any thread, and may block.
-extension Engine {
-    /// - Parameters:
-    ///   - floor: earlier states count as gone for this query.
-    ///   - isStale: whether the view may lack acknowledged writes.
-    /// - Throws: ``StorageError`` if a live table cannot be read. A damaged history table is dropped.
-    package func execute(_ query: HistoryQuery, in view: EngineView, floor: LogIndex = 0, isStale: Bool = false)
+extension StateMachine {
+    /// - Parameter oldest: earlier states count as gone.
+    func read(_ query: HistoryQuery, in view: EngineView, oldest: LogIndex, isStale: Bool, now: UnixTime?)
         throws(StorageError) -> HistoryResult
     {
-        do throws(StorageError) {
-            let oldestAllowed = max(oldestIndex(in: view), floor)
-            let wallTime = published.withLock { $0.history.wallTime }
-            // The view's own state can always be read, whatever the floor.
-            let points = PointResolver(
-                view: view, oldest: min(view.index, oldestAllowed), isStale: isStale,
-                rejectsFuture: query.reach == .all, now: wallTime)
-            return try read(query, view, points)
-        } catch {
-            guard let table = historyTable(causing: error, in: view) else { throw error }
-            if !error.isDamage {
-                let hasLastedTooLong = published.withLock { $0.history.noteFailure(error) }
-                guard hasLastedTooLong else { return .unreadable(error) }
-            }
-            noteDamage(error, to: table)
-            // The oldest state has moved past that table, so the retry does not read it.
-            return try execute(query, in: view, floor: floor, isStale: isStale)
-        }
-    }
-
-    package func historyExtent(in view: EngineView) throws(StorageError) -> HistoryExtent {
-        var timeline = try HistoryTimeline(view)
-        return try timeline.extent(oldest: oldestIndex(in: view))
-    }
-
-    private func read(_ query: HistoryQuery, _ view: EngineView, _ points: PointResolver) throws(StorageError)
-        -> HistoryResult
-    {
+        let points = PointResolver(
+            view: view, oldest: oldest, isStale: isStale, rejectsFuture: query.reach == .all, now: now)
         let index: LogIndex
         switch try points.resolve(query.point ?? .index(view.index)) {
         case .success(let resolved): index = resolved
@@ -60,6 +30,11 @@ extension Engine {
             try addTimesAndNames(to: &page, view)
             return .found(.versions(page), index: index)
         }
+    }
+
+    static func historyExtent(in view: EngineView, oldest: LogIndex) throws(StorageError) -> HistoryExtent {
+        var timeline = try HistoryTimeline(view)
+        return try timeline.extent(oldest: oldest)
     }
 
     private func addTimesAndNames(to page: inout VersionPage, _ view: EngineView) throws(StorageError) {

@@ -2,33 +2,35 @@ import Synchronization
 import VikPlatform
 import VikWire
 
-/// Applies history commands. Runs on the apply lane.
-extension Engine {
+/// Applies history commands.
+extension StateMachine {
     /// The most labels that are removed for a new one. It exceeds one, so that a lowered limit is reached in time.
     private static let labelsPrunedAtOnce: UInt64 = 4
 
-    func apply(_ command: HistoryCommand, at index: LogIndex, _ writer: inout Writer) throws(StorageError) {
-        var evaluation = try evaluation(at: index, try clock(&writer), &writer)
+    func applyHistoryCommand(_ command: HistoryCommand, at index: LogIndex, in engine: Engine, _ writer: inout Writer)
+        throws(StorageError)
+    {
+        var evaluation = try beginEvaluation(at: index, in: engine, &writer)
         var new = HistoryCutoffs()
         new.forgotten = cutoffs.forgotten
         new.compacted = cutoffs.compacted
         switch command {
         case .label(let time, let limit):
-            try addCapping(TimeLabel(index: index, time: time), limit: limit, &evaluation)
-            write(evaluation, nil, &writer)
-            return published.withLock { $0.history.noteLabel(at: index, step: nil) }
+            try addCapping(TimeLabel(index: index, time: time), limit: limit, engine.view(), &evaluation)
+            write(evaluation, nil, in: engine, &writer)
+            return engine.published.withLock { $0.history.noteLabel(at: index, step: nil) }
         case .runLabel(let time, let limit, let cause):
-            let step = try append(TimeLabel(index: index, time: time), cause, limit: limit, &evaluation)
-            write(evaluation, nil, &writer)
-            return published.withLock { $0.history.noteLabel(at: index, step: step) }
+            let step = try append(TimeLabel(index: index, time: time), cause, limit: limit, engine.view(), &evaluation)
+            write(evaluation, nil, in: engine, &writer)
+            return engine.published.withLock { $0.history.noteLabel(at: index, step: step) }
         case .forget(let through): new.forgotten = max(new.forgotten, min(through, index))
         case .compact(let through): new.compacted = max(new.compacted, min(through, index))
         }
         evaluation.set(.historyCutoffs, new.bytes)
-        write(evaluation, nil, &writer)
+        write(evaluation, nil, in: engine, &writer)
         cutoffs.replace(with: new)
         if case .forget = command {
-            published.withLock { published in
+            engine.published.withLock { published in
                 published.history.forgottenAt = index
                 published.history.mayBeOverLimits = true
             }
@@ -39,11 +41,12 @@ extension Engine {
     ///
     /// - Returns: the clock step that the label reveals, if any.
     private func append(
-        _ label: TimeLabel, _ cause: LabelCause, limit: UInt32, _ evaluation: inout TransactionEvaluation
+        _ label: TimeLabel, _ cause: LabelCause, limit: UInt32, _ view: EngineView,
+        _ evaluation: inout TransactionEvaluation
     )
         throws(StorageError) -> ClockStep?
     {
-        var timeline = try HistoryTimeline(view())
+        var timeline = try HistoryTimeline(view)
         let earlier = timeline.numbers
         let (stored, previousRun) = try timeline.append(label, cause)
         store(stored, after: earlier, limit: limit, &evaluation)
@@ -57,10 +60,12 @@ extension Engine {
 
     /// The rule of levels 9 and 10: a time that is not later than all others caps those that are not earlier, which
     /// then become one label. The records of the rest are overwritten by the labels to come.
-    private func addCapping(_ label: TimeLabel, limit: UInt32, _ evaluation: inout TransactionEvaluation)
+    private func addCapping(
+        _ label: TimeLabel, limit: UInt32, _ view: EngineView, _ evaluation: inout TransactionEvaluation
+    )
         throws(StorageError)
     {
-        var timeline = try HistoryTimeline(view())
+        var timeline = try HistoryTimeline(view)
         let number = try timeline.firstNumber(in: timeline.numbers) { $0.time >= label.time }
         var label = label
         if number < timeline.numbers.upperBound { label.index = try timeline.label(number).index }

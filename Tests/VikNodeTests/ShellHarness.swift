@@ -35,7 +35,8 @@ final class ShellHarness {
     /// - Parameter appliesAtOnce: whether a few entries are applied without the apply lane, as in production. Most
     ///   tests hold that lane to have a slow engine.
     init(
-        members: Int = 1, options: NodeOptions = ShellHarness.impatient, logOptions: LogOptions = LogOptions(),
+        members: Int = 1, options: NodeOptions = ShellHarness.impatient,
+        logOptions: LogOptions = ShellHarness.smallSegments,
         engineOptions: EngineOptions = EngineOptions(), fileSystem: MemoryFileSystem = MemoryFileSystem(),
         meetsOthers: Bool = true, bootstrapWithout: [Int] = [], appliesAtOnce: Bool = false
     ) throws {
@@ -79,6 +80,9 @@ final class ShellHarness {
         node.elect()
         return node
     }
+
+    /// Opening a log scans its last segment, which takes over a second at the default size without optimisation.
+    static let smallSegments = LogOptions(segmentBytes: 256 << 10)
 
     static let impatient: NodeOptions = {
         var options = NodeOptions()

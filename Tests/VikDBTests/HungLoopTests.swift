@@ -77,7 +77,7 @@ import VikWire
         func offers(_ count: Int, bytes: Int) -> [LoopInbox.Offer] {
             let proposal = Proposal(.command, ByteBuffer(repeating: 7, count: bytes))
             return (0..<count).map { requestID in
-                inbox.offer(.write(proposal, sink.sink.caller(UInt64(requestID))), bytes: bytes)
+                inbox.offer(.request(.write(proposal, sink.sink.caller(UInt64(requestID)))), bytes: bytes)
             }
         }
         var taken: [NodeInput] = []

@@ -82,7 +82,7 @@ import VikWire
         let node = try Self.leader(others: 1, 1, holding: .first)
         var hello = node.hello(of: 2, version: 2)
         hello.minVersion = 2
-        node.handle(.peerAccepted(hello))
+        node.handle(.peer(.peerAccepted(hello)))
         #expect(node.localHello(to: 2).highestLevel == .transactions)
     }
 
@@ -100,7 +100,7 @@ import VikWire
     @Test func levelDoesNotRiseIfAMemberReturnsWithAnOlderBuild() throws {
         let node = try Self.leader(others: 1, 2)
         node.connect(2, version: 2)
-        node.handle(.peerAccepted(node.hello(of: 2, version: 1)))
+        node.handle(.peer(.peerAccepted(node.hello(of: 2, version: 1))))
         Self.pass(Self.interval, node, answering: [2, 3])
         #expect(node.core.configuration?.level == .first)
     }
@@ -113,8 +113,8 @@ import VikWire
         node.connect(2, version: 1)
         node.connect(3, version: 1)
         node.elect()
-        node.handle(.peerAccepted(node.hello(of: 2, version: 2)))
-        node.handle(.peerAccepted(node.hello(of: 3, version: 2)))
+        node.handle(.peer(.peerAccepted(node.hello(of: 2, version: 2))))
+        node.handle(.peer(.peerAccepted(node.hello(of: 3, version: 2))))
         node.tick(3, answeredBy: [2])
         #expect(node.core.configuration?.level == .first)
         node.tick(3, answeredBy: [2, 3])
@@ -124,8 +124,8 @@ import VikWire
     /// There is no telling which build it will come back with.
     @Test(.needsReleaseBuild) func levelDoesNotRiseWhileAConnectionIsBroken() throws {
         let node = try Self.leader(others: 1, 2)
-        node.handle(.peerAccepted(node.hello(of: 2, version: 2)))
-        node.handle(.peerDisconnected(ShellHarness.member(2)))
+        node.handle(.peer(.peerAccepted(node.hello(of: 2, version: 2))))
+        node.handle(.peer(.peerDisconnected(ShellHarness.member(2))))
         Self.pass(Self.interval, node, answering: [2, 3])
         #expect(node.core.configuration?.level == .first)
         node.connect(2, version: 2)

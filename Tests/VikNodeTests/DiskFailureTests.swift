@@ -179,7 +179,7 @@ import VikWire
             (4_000_000, true, true), (3_999_999, false, true), (125_000, false, true), (124_999, false, false),
             (0, false, false), (4_000_000, true, true),
         ] as [(UInt64, Bool, Bool)] {
-            node.handle(.freeSpace(bytes: UInt64(free)))
+            node.handle(.job(.freeSpace(bytes: UInt64(free))))
             node.tick()
             #expect(isTaken(node.put([1])) == takesPuts, "\(free) bytes")
             #expect(isTaken(node.delete("key")) == takesDeletes, "\(free) bytes")
@@ -240,7 +240,7 @@ import VikWire
     @Test func fullDiskStateClearsWithoutAnotherFlush() throws {
         let fileSystem = MemoryFileSystem()
         let node = try Self.watchfulNode(fileSystem) { $0.minFreeFiles = 0 }
-        node.handle(.backgroundDone(.rejected(path: "/tables/000009.sst")))
+        node.handle(.job(.backgroundDone(.rejected(path: "/tables/000009.sst"))))
         node.tick()
         #expect(node.status.isDiskFull && node.status.rejectedFile == "/tables/000009.sst")
         fileSystem.fileCapacity = fileSystem.fileCount

@@ -101,7 +101,7 @@ import VikWire
         let node = try Self.follower()
         let requestID = node.propose(Self.put())
         node.run()
-        node.handle(.appendsCutOff(ShellHarness.member(2)))
+        node.handle(.peer(.appendsCutOff(ShellHarness.member(2))))
         guard case .unknown(.connectionLost)? = node.outcome(of: requestID) else {
             Issue.record("\(String(describing: node.outcome(of: requestID)))")
             return
@@ -111,7 +111,7 @@ import VikWire
         let next = node.propose(Self.put())
         node.run()
         #expect(node.outcome(of: next) == nil && Self.sent(by: node).isEmpty)
-        node.handle(.appendsOpened(ShellHarness.member(2)))
+        node.handle(.peer(.appendsOpened(ShellHarness.member(2))))
         node.run()
         #expect(node.outcome(of: next) == nil && Self.sent(by: node).count == 1)
     }
@@ -155,7 +155,7 @@ import VikWire
         func accept(_ number: Int, _ channel: PeerChannel) {
             var hello = node.hello(of: number)
             hello.channel = channel
-            node.handle(.peerAccepted(hello))
+            node.handle(.peer(.peerAccepted(hello)))
         }
         accept(3, .bulk)
         accept(2, .snapshot)

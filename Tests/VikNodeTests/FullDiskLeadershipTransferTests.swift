@@ -49,7 +49,7 @@ import VikWire
 
     @Test func fullLeaderTransfersOnlyToAMemberWithAvailableSpace() throws {
         let node = try Self.leader()
-        node.handle(.freeSpace(bytes: 0))
+        node.handle(.job(.freeSpace(bytes: 0)))
         #expect(Self.successors(of: node, ticks: 3 * Self.patience, full: [2, 3]).isEmpty)
         #expect(Self.successors(of: node, ticks: 3, full: [2]) == [3])
         // It has not taken over, and is not asked constantly.
@@ -64,7 +64,7 @@ import VikWire
         _ = node.put([1])
         node.run(.log)
         node.acknowledge(from: 3)
-        node.handle(.freeSpace(bytes: 0))
+        node.handle(.job(.freeSpace(bytes: 0)))
         #expect(Self.successors(of: node, ticks: Self.patience + 3, full: []) == [3])
         node.acknowledge(from: 2)
         // Long enough for two more attempts.
@@ -74,19 +74,19 @@ import VikWire
     @Test func brieflyFullDiskDoesNotTransferLeadership() throws {
         let node = try Self.leader()
         for _ in 0..<5 {
-            node.handle(.freeSpace(bytes: 0))
+            node.handle(.job(.freeSpace(bytes: 0)))
             #expect(Self.successors(of: node, ticks: Self.patience - 1, full: []).isEmpty)
-            node.handle(.freeSpace(bytes: Self.enough))
+            node.handle(.job(.freeSpace(bytes: Self.enough)))
             #expect(Self.successors(of: node, ticks: 10, full: []).isEmpty)
         }
-        node.handle(.freeSpace(bytes: 0))
+        node.handle(.job(.freeSpace(bytes: 0)))
         #expect(Self.successors(of: node, ticks: Self.patience + 3, full: []).count == 1)
     }
 
     /// A member on an older build reports nothing, so its free space is unknown.
     @Test func leadershipIsNotTransferredToAMemberThatCannotReportSpace() throws {
         let node = try Self.leader(othersUnderstand: [])
-        node.handle(.freeSpace(bytes: 0))
+        node.handle(.job(.freeSpace(bytes: 0)))
         #expect(Self.successors(of: node, ticks: 3 * Self.patience, full: []).isEmpty)
     }
 
@@ -104,7 +104,7 @@ import VikWire
             (Self.enough, false), (Self.enough - 1, true), (Self.enough, true), (plenty - 1, true), (plenty, false),
             (Self.enough, false), (0, true),
         ] {
-            node.handle(.freeSpace(bytes: free))
+            node.handle(.job(.freeSpace(bytes: free)))
             _ = node.peers.take(to: 2)
             node.step(.heartbeat(1, commit: 1), from: 2)
             let reports = node.peers.take(to: 2).compactMap { message in

@@ -16,7 +16,7 @@ import VikWire
                 member: ShellHarness.member(number), address: ShellHarness.address(number),
                 nodeName: outgoing == .up ? "node\(number)" : nil, outgoing: outgoing, incoming: incoming)
         }
-        node.handle(.linksChanged(links))
+        node.handle(.peer(.linksChanged(links)))
     }
 
     @Test func linkKeepsItsTimeUntilItGoesUpOrDown() throws {

@@ -144,7 +144,7 @@ import VikWire
         try #require(leader.first > 100)
         // Member 2 is back, and is sent a snapshot of the current state.
         let member = ShellHarness.member(2)
-        leader.node.handle(.peerDisconnected(member))
+        leader.node.handle(.peer(.peerDisconnected(member)))
         try #require(leader.node.core.isInstalling(member))
         let last = leader.node.core.lastIndex
         leader.write(200, matchOfOther: nil)

@@ -101,7 +101,7 @@ import VikWire
         node.connect(2, features: understands ? .own : HelloFeatures.own.subtracting(.spaceReports))
         node.step(node.firstAppend, from: 2)
         node.run(.log, .apply)
-        node.handle(.freeSpace(bytes: NodeOptions().minFreeBytes / 4))
+        node.handle(.job(.freeSpace(bytes: NodeOptions().minFreeBytes / 4)))
         node.step(.heartbeat(1, commit: 1), from: 2)
         guard case .heartbeatReply(let reply)? = node.peers.take(to: 2).last(where: { $0.type == .heartbeatReply })
         else {

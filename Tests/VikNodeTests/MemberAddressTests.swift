@@ -34,7 +34,7 @@ struct MemberAddressTests {
                     Self.record(address, in: node)
                 case .acceptsDial:
                     expected = recorded
-                    node.handle(.peerConnected(node.hello(of: 3), at: recorded))
+                    node.handle(.peer(.peerConnected(node.hello(of: 3), at: recorded)))
                 }
                 try #require(node.core.configuration?.member(ShellHarness.member(3))?.address == recorded)
                 try #require(node.localHello(to: 3).lastPeerAddress == expected, "\(history)")
@@ -73,11 +73,11 @@ struct MemberAddressTests {
                     expected = false
                 case .arrival:
                     reply.sender.address = dialled
-                    node.handle(.peerConnected(reply, at: dialled))
+                    node.handle(.peer(.peerConnected(reply, at: dialled)))
                     expected = dialled == newest
                 case .replyThroughAlias:
                     reply.sender.address = "old:7000"
-                    node.handle(.peerConnected(reply, at: dialled))
+                    node.handle(.peer(.peerConnected(reply, at: dialled)))
                 }
                 try #require(node.localHello(to: 3).isPeerAddressConfirmed == expected, "\(history)")
             }

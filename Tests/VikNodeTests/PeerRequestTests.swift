@@ -51,7 +51,7 @@ import VikWire
         }
         #expect(why.contains("older version"))
         let requestID = node.ask(.metrics, of: "node2")
-        node.handle(.appendsCutOff(ShellHarness.member(2)))
+        node.handle(.peer(.appendsCutOff(ShellHarness.member(2))))
         #expect(Self.rejection(node.outcome(of: requestID)) == .notReady("the member is not responding"))
         #expect(Self.rejection(node.outcome(of: node.ask(.status, of: "node2"))) != nil)
     }

@@ -51,7 +51,7 @@ import VikWire
             node.tick(10, answeredBy: [3])
             try #require(node.status.firstLogIndex > last + 1)
             _ = node.peers.take(to: 2)
-            node.handle(.peerDisconnected(ShellHarness.member(2)))
+            node.handle(.peer(.peerDisconnected(ShellHarness.member(2))))
             try #require(node.core.isInstalling(ShellHarness.member(2)))
         }
 
@@ -75,7 +75,7 @@ import VikWire
             }
             if node.peers.snapshotConnections > connections {
                 connections = node.peers.snapshotConnections
-                node.handle(.snapshotConnected(ShellHarness.member(2)))
+                node.handle(.peer(.snapshotConnected(ShellHarness.member(2))))
             }
             guard !isLinkPaused else { return }
             for message in node.peers.take(to: 2) { take(message) }

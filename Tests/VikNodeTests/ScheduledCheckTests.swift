@@ -74,7 +74,7 @@ import VikWire
         try #require(Self.ownRun(of: node)?.isPending == true)
 
         disk.corrupt("/wal/00000001.log", at: Self.valueBytes / 2, xor: 1)
-        node.handle(.readFailed(.corrupt(path: "/wal/00000001.log", offset: 0, reason: "as a watch would find")))
+        node.handle(.job(.readFailed(.corrupt(path: "/wal/00000001.log", offset: 0, reason: "as a watch would find"))))
         for _ in 0..<300 where Self.ownRun(of: node)?.isPending == true { Self.tick(node) }
 
         #expect(Self.ownRun(of: node)?.isComplete == true)

@@ -191,7 +191,7 @@ final class ShellHarness {
 
     func propose(_ proposal: Proposal) -> UInt64 {
         lastRequestID += 1
-        shell.handle(.write(proposal, replies.sink.caller(lastRequestID)))
+        shell.handle(.request(.write(proposal, replies.sink.caller(lastRequestID))))
         return lastRequestID
     }
 
@@ -203,25 +203,26 @@ final class ShellHarness {
         lastRequestID += 1
         var options = ReadOptions.linearizable
         options.token = token
-        shell.handle(.read(query, options, replies.sink.caller(lastRequestID)))
+        shell.handle(.request(.read(query, options, replies.sink.caller(lastRequestID))))
         return lastRequestID
     }
 
     func backUp(_ step: BackupStep) -> UInt64 {
         lastRequestID += 1
-        shell.handle(.backUp(step, replies.sink.caller(lastRequestID)))
+        shell.handle(.request(.backUp(step, replies.sink.caller(lastRequestID))))
         return lastRequestID
     }
 
     func administer(_ request: AdminRequest, forwards: Bool = false, stamp: AuthorizationStamp = .none) -> UInt64 {
         lastRequestID += 1
-        shell.handle(.administer(request, forwards: forwards, stamp: stamp, replies.sink.caller(lastRequestID)))
+        shell.handle(
+            .request(.administer(request, forwards: forwards, stamp: stamp, replies.sink.caller(lastRequestID))))
         return lastRequestID
     }
 
     func ask(_ subject: PeerRequest.Subject, of nodeName: String) -> UInt64 {
         lastRequestID += 1
-        handle(.report(subject, of: nodeName, replies.sink.caller(lastRequestID)))
+        handle(.request(.report(subject, of: nodeName, replies.sink.caller(lastRequestID))))
         return lastRequestID
     }
 
@@ -277,12 +278,13 @@ final class ShellHarness {
         features: HelloFeatures = [], version: UInt16 = Hello.currentVersion
     ) {
         handle(
-            .peerConnected(
-                hello(
-                    of: number, nodeName: nodeName, state: state, clusterID: clusterID, features: features,
-                    version: version),
-                at: Self.address(number)))
-        handle(.appendsOpened(Self.member(number)))
+            .peer(
+                .peerConnected(
+                    hello(
+                        of: number, nodeName: nodeName, state: state, clusterID: clusterID, features: features,
+                        version: version),
+                    at: Self.address(number))))
+        handle(.peer(.appendsOpened(Self.member(number))))
     }
 
     func hello(
@@ -298,7 +300,7 @@ final class ShellHarness {
     }
 
     func step(_ message: Message, from number: Int) {
-        handle(.message(message, from: Self.member(number), store: Self.store(number)))
+        handle(.peer(.message(message, from: Self.member(number), store: Self.store(number))))
     }
 
     /// Wins an election with the vote of member 2, which then has the whole log.

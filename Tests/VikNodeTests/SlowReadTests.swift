@@ -145,7 +145,9 @@ import VikWire
     @Test func pendingWatchReadDoesNotDelayShutdown() throws {
         let node = try node()
         node.handle(
-            .read(.changes(after: 99, maxBytes: 1), ReadOptions(.stale, minIndex: 100), AnySink { _ in }.caller(1)))
+            .request(
+                .read(.changes(after: 99, maxBytes: 1), ReadOptions(.stale, minIndex: 100), AnySink { _ in }.caller(1)))
+        )
         node.handle(.stop)
         node.tick(2, running: Lane.allCases)
         #expect(node.isClosed)

@@ -204,9 +204,9 @@ import VikWire
         let node = try Self.follower()
         let sent = Self.snapshot(7, for: node)
         let needed = ShellHarness.impatient.minFreeBytes + sent.offer.estimatedBytes
-        node.handle(.freeSpace(bytes: needed - 1))
+        node.handle(.job(.freeSpace(bytes: needed - 1)))
         #expect(node.answers(to: .snapshotOffer(sent.offer)) == [.rejected])
-        node.handle(.freeSpace(bytes: needed))
+        node.handle(.job(.freeSpace(bytes: needed)))
         #expect(node.answers(to: .snapshotOffer(sent.offer)) == [.wants(sequence: 1)])
     }
     // MARK: Misbehaving senders
@@ -297,24 +297,24 @@ import VikWire
         let estimate = sent.offer.estimatedBytes
         #expect(estimate < first + second)
         // Room for the estimate, but not for the actual data.
-        node.handle(.freeSpace(bytes: least + first + second - 1))
+        node.handle(.job(.freeSpace(bytes: least + first + second - 1)))
         _ = node.answers(to: .snapshotOffer(sent.offer))
         #expect(node.answers(to: .snapshotChunk(sent.chunks[0])) == [.wants(sequence: 2)])
         #expect(node.answers(to: .snapshotChunk(sent.chunks[1])) == [.rejected])
         // Something else uses up the space in the meantime.
-        node.handle(.freeSpace(bytes: least + first + second))
+        node.handle(.job(.freeSpace(bytes: least + first + second)))
         _ = node.answers(to: .snapshotOffer(Self.snapshot(8, for: node).offer))
-        node.handle(.freeSpace(bytes: least - 1))
+        node.handle(.job(.freeSpace(bytes: least - 1)))
         node.run(.snapshot, .log)
         #expect(
             node.peers.take(to: 2).contains(
                 .snapshotReply(SnapshotReply(term: 1, transfer: 8, outcome: .rejected))))
         // Written bytes show in the next measurement, and are not counted twice.
-        node.handle(.freeSpace(bytes: least + first))
+        node.handle(.job(.freeSpace(bytes: least + first)))
         let last = Self.snapshot(9, for: node)
         _ = node.answers(to: .snapshotOffer(last.offer))
         _ = node.answers(to: .snapshotChunk(last.chunks[0]))
-        node.handle(.freeSpace(bytes: least + second))
+        node.handle(.job(.freeSpace(bytes: least + second)))
         _ = node.answers(to: .snapshotChunk(last.chunks[1]))
         #expect(node.answers(to: .snapshotEnd(last.end)) == [.installed(50)])
     }

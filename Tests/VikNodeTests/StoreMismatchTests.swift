@@ -34,7 +34,7 @@ import VikWire
         node.run(.log, .apply)
         // It loses its leader, and is then told.
         node.tick(61)
-        node.handle(.storeRejected(Self.hello(3)))
+        node.handle(.peer(.storeRejected(Self.hello(3))))
         node.tick(1)
         let trouble = try #require(node.status.trouble)
         #expect(trouble.contains("node3 refuses this node: other directories are on record"), "\(trouble)")
@@ -53,7 +53,7 @@ import VikWire
         node.tick(60, answeredBy: [3])
         #expect(node.storeRejection(of: zombie)?.contains("have been silent for 60 s") == true)
         // An inbound connection from the recorded store also counts as contact.
-        node.handle(.peerAccepted(Self.hello(2)))
+        node.handle(.peer(.peerAccepted(Self.hello(2))))
         #expect(node.storeRejection(of: zombie)?.contains("which are in use") == true)
     }
 
@@ -63,7 +63,7 @@ import VikWire
         let known = node.core.acknowledgedLog(of: ShellHarness.member(2))
         _ = node.peers.take(to: 2)
         let end = LogEnd(term: node.core.term, durableIndex: 0, durableTerm: 0, commitIndex: 0, commitTerm: 0)
-        node.handle(.peerConnected(Self.hello(2, end: end), at: ShellHarness.address(2), acknowledged: known))
+        node.handle(.peer(.peerConnected(Self.hello(2, end: end), at: ShellHarness.address(2), acknowledged: known)))
         node.tick(5, answeredBy: [3])
         let verdict = Message.storeVerdict(StoreVerdict(term: node.core.term, finding: .lost(last)))
         // Immediately, and instead of a heartbeat.
@@ -77,7 +77,7 @@ import VikWire
         if isRemoved { _ = node.administer(.remove(nodeName: "node2")) }
         var hello = Self.hello(3)
         hello.sender.apiAddress = ShellHarness.apiAddress(2)
-        node.handle(.peerConnected(hello, at: hello.address))
+        node.handle(.peer(.peerConnected(hello, at: hello.address)))
         #expect(node.lines.contains { $0.contains("the same API address") } == !isRemoved)
     }
 

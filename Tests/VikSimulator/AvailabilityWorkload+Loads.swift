@@ -98,7 +98,7 @@ extension AvailabilityWorkload {
             changeToken(client)
         }
         let process = simulation.nodes[simulation.leaderPosition ?? 0].process!
-        let input = NodeInput.write(Proposal(TokenCommand.delete(name: "app")), client.sink.caller(1))
+        let input = NodeInput.request(.write(Proposal(TokenCommand.delete(name: "app")), client.sink.caller(1)))
         simulation.at(process, after: 0) { [self] in simulation.arrive(input, at: process) }
         after(1_000...2_000, awaitReply)
     }

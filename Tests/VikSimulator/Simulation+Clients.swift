@@ -101,12 +101,12 @@ extension Simulation {
         }
         let sink = clients.sinks[client % clients.sinks.count].sink
         let mayBeForwarded = forwards ?? chance(30)
-        func write(_ proposal: Proposal) -> NodeInput {
+        func write(_ proposal: Proposal) -> NodeRequest {
             var proposal = proposal
             proposal.mayBeForwarded = mayBeForwarded
             return .write(proposal, sink.caller(requestID))
         }
-        let input: NodeInput =
+        let request: NodeRequest =
             switch kind {
             case .write(let command, _): write(Proposal(.command, command))
             case .transaction(let transaction, let reads): write(Proposal(transaction, reads: reads))
@@ -135,7 +135,7 @@ extension Simulation {
             if case .write = kind, profile.isOrdered || !mayBeForwarded {
                 clients.arrivals[requestID] = (process.number, clients.arrivals.count)
             }
-            arrive(input, at: process)
+            arrive(.request(request), at: process)
         }
         // The client's timeout is longer than the node's, but finite, because a node may be paused.
         schedule(after: timeout ?? UInt64(profile.nodeOptions.requestWait.ticks) * 10_000 * 2) { [unowned self] in

@@ -127,7 +127,7 @@ extension Simulation {
         let requestID = clients.makeRequestID()
         let forwards = chance(50)
         at(process, after: draw(20...400)) { [unowned self] in
-            arrive(.administer(request, forwards: forwards, operatorSink.sink.caller(requestID)), at: process)
+            arrive(.request(.administer(request, forwards: forwards, operatorSink.sink.caller(requestID))), at: process)
         }
     }
 

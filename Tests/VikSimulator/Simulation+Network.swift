@@ -44,7 +44,7 @@ extension Simulation {
         // The transport's five seconds, scaled like the election timeouts.
         at(process, after: draw(1_000_000...1_100_000)) { [unowned self] in
             process.stuckAppendLinks.remove(receiver.position)
-            arrive(.appendsTimedOut(receiver.member), at: process)
+            arrive(.peer(.appendsTimedOut(receiver.member)), at: process)
             disconnect(process, from: receiver, after: 0)
         }
         return true
@@ -87,7 +87,7 @@ extension Simulation {
             }
             received = decoded
         }
-        let input = NodeInput.message(received, from: member, store: store)
+        let input = NodeInput.peer(.message(received, from: member, store: store))
         at(process, after: 0) { [unowned self] in arrive(input, at: process) }
     }
 
@@ -134,17 +134,17 @@ extension Simulation {
 
     private func openAppendLink(of process: SimulatedProcess, to peer: SimulatedNode) {
         process.appendLinks.insert(peer.position)
-        arrive(.appendsOpened(peer.member), at: process)
+        arrive(.peer(.appendsOpened(peer.member)), at: process)
         guard let target = peer.process, target.number == process.connected[peer.position] else { return }
         var hello = process.hello(to: peer.member)
         hello.channel = .bulk
-        arrive(.peerAccepted(hello), at: target)
+        arrive(.peer(.peerAccepted(hello)), at: target)
     }
 
     private func cutAppendLink(of process: SimulatedProcess, to peer: SimulatedNode) {
         // A connection that never opened cannot break.
         guard process.appendLinks.remove(peer.position) != nil else { return }
-        arrive(.appendsCutOff(peer.member), at: process)
+        arrive(.peer(.appendsCutOff(peer.member)), at: process)
     }
 
     /// The member that the process expects at `target`'s address. It dials the address in its log and, if the peer has
@@ -172,7 +172,7 @@ extension Simulation {
             let link = PeerLinks(
                 member: member, address: peer.address, nodeName: nil, outgoing: .failed(.refused, error: "refused"),
                 incoming: .unexplained)
-            arrive(.linksChanged([link]), at: process)
+            arrive(.peer(.linksChanged([link])), at: process)
         }
     }
 
@@ -198,8 +198,8 @@ extension Simulation {
             text: "\(process.node.nodeName) reaches \(peer.nodeName)")
         process.connected[peer.position] = target.number
         process.untriedPeers.remove(member)
-        arrive(.peerAccepted(hello), at: target)
-        arrive(.peerConnected(answer, at: target.address, acknowledged: acknowledged), at: process)
+        arrive(.peer(.peerAccepted(hello)), at: target)
+        arrive(.peer(.peerConnected(answer, at: target.address, acknowledged: acknowledged)), at: process)
         if network.carriesAppends(from: process.node.position, to: peer.position) {
             openAppendLink(of: process, to: peer)
         }
@@ -211,10 +211,10 @@ extension Simulation {
         let decision = handshake.decideAsAcceptor()
         switch decision {
         case .reject(.predecessor, _), .reject(.otherCluster, _): coverage[.otherClustersRejected] += 1
-        case .reject(.successor, _): arrive(.unknownToPeer(hello), at: target)
+        case .reject(.successor, _): arrive(.peer(.unknownToPeer(hello)), at: target)
         case .reject(.otherStore, _): coverage[.storesRejected] += 1
         case .reject(let rejection, _) where rejection.mayBeMember:
-            arrive(.acquainted(hello), at: target)
+            arrive(.peer(.acquainted(hello)), at: target)
             if target.shell.mayBeNew(hello) {
                 coverage[.acquaintances] += 1
                 return nil
@@ -238,11 +238,11 @@ extension Simulation {
         case .accept, .close: break
         case .retire(let reason):
             checkAbstention(of: process, dialling: member)
-            arrive(.foundSuccessor(cause: reason.description), at: process)
-        case .storeRejected: arrive(.storeRejected(reply), at: process)
+            arrive(.peer(.foundSuccessor(cause: reason.description)), at: process)
+        case .storeRejected: arrive(.peer(.storeRejected(reply)), at: process)
         case .unknownToPeer:
             coverage[.unknownToPeer] += 1
-            arrive(.unknownToPeer(reply), at: process)
+            arrive(.peer(.unknownToPeer(reply)), at: process)
             if process.shell.cluster == .zero { verifyOwnIdentity(process) }
         }
     }
@@ -285,7 +285,7 @@ extension Simulation {
             trace.note(
                 11, UInt64(process.node.position), UInt64(peer.position),
                 text: "\(process.node.nodeName) loses \(peer.nodeName)")
-            arrive(.peerDisconnected(peer.member), at: process)
+            arrive(.peer(.peerDisconnected(peer.member)), at: process)
         }
     }
 
@@ -300,7 +300,7 @@ extension Simulation {
             {
                 nextLinkNumber += 1
                 process.snapshotLinks[peer.position] = (target.number, nextLinkNumber, now)
-                arrive(.snapshotConnected(peer.member), at: process)
+                arrive(.peer(.snapshotConnected(peer.member)), at: process)
             }
         }
     }
@@ -316,7 +316,7 @@ extension Simulation {
         trace.note(
             15, UInt64(process.node.position), UInt64(peer.position),
             text: "\(process.node.nodeName)'s snapshot connection to \(peer.nodeName) breaks")
-        arrive(.snapshotDisconnected(peer.member), at: process)
+        arrive(.peer(.snapshotDisconnected(peer.member)), at: process)
     }
 
     /// A cut link is detected after a delay, or not at all before it heals.

@@ -168,8 +168,8 @@ extension Simulation {
         let inputs = process.inputs
         process.inputs = []
         for input in inputs {
-            if case .fetched(let entries, _) = input, !entries.isEmpty { coverage[.fetches] += 1 }
-            if case .applied(let run) = input { checkEarlyReplies(of: process, against: run) }
+            if case .job(.fetched(let entries, _)) = input, !entries.isEmpty { coverage[.fetches] += 1 }
+            if case .job(.applied(let run)) = input { checkEarlyReplies(of: process, against: run) }
             process.shell.handle(input)
         }
         process.shell.pump()

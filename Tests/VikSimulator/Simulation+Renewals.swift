@@ -53,7 +53,7 @@ extension Simulation {
         var proposal = proposal
         proposal.mayBeForwarded = true
         guard let process = nodes[position].process else { preconditionFailure("requests go to a running node") }
-        arrive(.write(proposal, write.client.sink.caller(1)), at: process)
+        arrive(.request(.write(proposal, write.client.sink.caller(1))), at: process)
         return write
     }
 }

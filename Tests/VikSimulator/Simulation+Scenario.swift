@@ -190,7 +190,7 @@ extension Simulation {
         let request = AppendRequest(
             term: leader.term, previousIndex: core.commit, previousTerm: core.termOfEntry(at: core.commit)!,
             commit: oracle.committedIndex, entries: oracle.committed.filter { $0.index > core.commit })
-        let input = NodeInput.message(.append(request), from: nodes[sender].member, store: nodes[sender].store)
+        let input = NodeInput.peer(.message(.append(request), from: nodes[sender].member, store: nodes[sender].store))
         at(process, after: 0) { [unowned self] in arrive(input, at: process) }
     }
 }

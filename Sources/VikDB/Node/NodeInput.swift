@@ -9,10 +9,37 @@ import VikWire
 package enum NodeInput: Sendable {
     /// One tick of the ``NodeClock`` passed.
     case tick
+    case request(NodeRequest)
+    case peer(PeerEvent)
+    case job(JobResult)
+    /// Transfer leadership before a stop.
+    case transferLeadership
+    /// Accept no more requests, finish those in progress, and close.
+    case stop
+}
+
+/// A client's request, or a later step of one that takes several jobs. No other input has a caller that waits for a
+/// reply.
+package enum NodeRequest: Sendable {
     case write(Proposal, Caller<WriteOutcome>)
     case read(Query, ReadOptions, Caller<ReadOutcome>)
     case backUp(BackupStep, Caller<BackupOutcome>)
     case abandonBackup(UInt64)
+    /// An operator's request. `forwards` is whether this node may forward it to the leader.
+    indirect case administer(AdminRequest, forwards: Bool, stamp: AuthorizationStamp = .none, Caller<AdminOutcome>)
+    /// A client's request for the status or metrics of the member with this name.
+    indirect case report(PeerRequest.Subject, of: String, Caller<ReportOutcome>)
+    /// The snapshot lane hashed part of the state for a read. The hash comes with the last part.
+    case stateHashed(StateHasher, UInt64?, Caller<ReadOutcome>)
+    indirect case hashingFailed(StorageError, Caller<ReadOutcome>)
+    /// The compress lane produced the last part of a backup.
+    indirect case backupEnded(BackupPart, index: LogIndex, Caller<BackupOutcome>)
+    /// The snapshot lane could not read a backup.
+    indirect case backupFailed(UInt64, StorageError, Caller<BackupOutcome>)
+}
+
+/// What happens on the connections to other nodes, or must be sent on them.
+package enum PeerEvent: Sendable {
     /// A message from a member, with the store that it presented in the handshake.
     indirect case message(Message, from: MemberID, store: StoreID)
     /// An outbound connection completed its handshake. The address is the dialled one, not the announced one.
@@ -39,6 +66,14 @@ package enum NodeInput: Sendable {
     indirect case storeRejected(Hello)
     /// The node at a member's address belongs to a cluster that was recovered from this one.
     indirect case foundSuccessor(cause: String)
+    /// The outcomes of writes that another member forwarded to this node.
+    case forwardedWritesEnded(MemberID, [Reply<WriteOutcome>])
+    /// The outcomes of cluster changes that another member forwarded to this node.
+    case forwardedChangesEnded(MemberID, [Reply<AdminOutcome>])
+}
+
+/// What a job of one of the lanes reports.
+package enum JobResult: Sendable {
     /// The log lane wrote and synced a group.
     case persisted(sequence: UInt64, duration: TimeAmount)
     /// The log lane saved the hard state of a group, but the disk has no space for its entries.
@@ -66,9 +101,6 @@ package enum NodeInput: Sendable {
     /// A job made progress with a snapshot that this node sends or receives.
     indirect case snapshotProgress(MemberID, transfer: UInt64, SendingProgress)
     indirect case snapshotInstallation(InstallationProgress)
-    /// The snapshot lane hashed part of the state for a read. The hash comes with the last part.
-    case stateHashed(StateHasher, UInt64?, Caller<ReadOutcome>)
-    indirect case hashingFailed(StorageError, Caller<ReadOutcome>)
     /// A read that the node can do without has met this error.
     indirect case readFailed(StorageError)
     /// The check lane reread a part of a suspect file. The findings come with the last part.
@@ -76,27 +108,11 @@ package enum NodeInput: Sendable {
     /// A check took one step, or its record was saved.
     indirect case checkStep(CheckStep)
     indirect case checkSaved(StorageError?)
-    /// The compress lane produced the last part of a backup.
-    indirect case backupEnded(BackupPart, index: LogIndex, Caller<BackupOutcome>)
-    /// The snapshot lane could not read a backup.
-    indirect case backupFailed(UInt64, StorageError, Caller<BackupOutcome>)
-    /// An operator's request. `forwards` is whether this node may forward it to the leader.
-    indirect case administer(AdminRequest, forwards: Bool, stamp: AuthorizationStamp = .none, Caller<AdminOutcome>)
-    /// A client's request for the status or metrics of the member with this name.
-    indirect case report(PeerRequest.Subject, of: String, Caller<ReportOutcome>)
-    /// The outcomes of writes that another member forwarded to this node.
-    case forwardedWritesEnded(MemberID, [Reply<WriteOutcome>])
-    /// The outcomes of cluster changes that another member forwarded to this node.
-    case forwardedChangesEnded(MemberID, [Reply<AdminOutcome>])
-    /// Transfer leadership before a stop.
-    case transferLeadership
     case backgroundDone(BackgroundOutcome)
     /// Free space on the file system of the log or of the tables, whichever has less.
     case freeSpace(bytes: UInt64, files: UInt64 = .max)
     /// A disk failed or a file is damaged, so the node must stop.
     indirect case failed(StorageError)
-    /// Accept no more requests, finish those in progress, and close.
-    case stop
     /// The log is closed with its end mark. No input follows.
     case closed
 }
@@ -177,7 +193,7 @@ struct NodeLanes: Sendable {
             do throws(StorageError) {
                 if let input = try monitor.run(on: lane, job) { inbox.post(input) }
             } catch {
-                inbox.post(.failed(error))
+                inbox.post(.job(.failed(error)))
             }
         }
     }
@@ -193,7 +209,7 @@ struct NodeLanes: Sendable {
             do throws(StorageError) {
                 return try job()
             } catch {
-                inbox.post(.readFailed(error))
+                inbox.post(.job(.readFailed(error)))
                 return fallback(error)
             }
         }

@@ -12,9 +12,9 @@ extension NodeShell {
             return
         }
         lanes.runRead(.fetch) { [lanes] () throws(StorageError) in
-            .archiveScan(try ArchiveScan(lanes.engine, lanes.log, archived: archived, after: searched))
+            .job(.archiveScan(try ArchiveScan(lanes.engine, lanes.log, archived: archived, after: searched)))
         } onError: { _ in
-            .archiveScan(ArchiveScan(archived: archived, unreadableAfter: searched))
+            .job(.archiveScan(ArchiveScan(archived: archived, unreadableAfter: searched)))
         }
     }
 

@@ -58,7 +58,7 @@ extension NodeShell {
                 return try ParallelRead.run(lookups, maxBytes: lanes.engine.options.readAheadBytes, on: lanes) { read in
                     var scan = scan
                     if read.count < lookups.count { scan.cut(to: max(1, lookups[read.count].deadlinePosition)) }
-                    return .deadlines(scan, in: term)
+                    return .job(.deadlines(scan, in: term))
                 }
             }
         case .propose(let due): proposeClockEntry(expiring: due)
@@ -109,9 +109,9 @@ extension NodeShell {
         case .scan(let position):
             let limit = options.maxRecordsPerEntry
             lanes.runRead(.fetch) { [engine = lanes.engine] () throws(StorageError) in
-                .staleRecords(try StaleRecordScan(engine.view(), from: position, limit: limit))
+                .job(.staleRecords(try StaleRecordScan(engine.view(), from: position, limit: limit)))
             } onError: { _ in
-                .staleRecords(nil)
+                .job(.staleRecords(nil))
             }
         case .propose(let entry):
             if let (index, _) = core.propose([Proposal(entry)]) { expiry.cleanup.proposed(at: index) }

@@ -39,9 +39,9 @@ extension NodeShell {
         limitHistory()
         guard history.beginLookupIfDue(in: engine, now: now) else { return }
         lanes.runRead(.fetch) { () throws(StorageError) in
-            .historyExtent(try engine.historyExtent(in: engine.view()))
+            .job(.historyExtent(try engine.historyExtent(in: engine.view())))
         } onError: { _ in
-            .historyExtent(nil)
+            .job(.historyExtent(nil))
         }
     }
 

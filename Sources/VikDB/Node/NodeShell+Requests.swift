@@ -49,10 +49,10 @@ extension NodeShell {
         _ = requests.answer(&replies) { _ in .unknown(.stopping) }
     }
 
-    func rejectAfterFailure(_ input: NodeInput) {
+    func rejectAfterFailure(_ request: NodeRequest) {
         let rejection = Rejection.failed(failure.map { "\($0)" } ?? "the node stopped")
         let adminRejection = AdminRejection.notReady("the node has failed")
-        switch input {
+        switch request {
         case .write(_, let caller): replies.append(.notApplied(rejection), to: caller)
         case .read(_, _, let caller), .stateHashed(_, _, let caller), .hashingFailed(_, let caller):
             replies.append(.notServed(rejection), to: caller)
@@ -60,7 +60,7 @@ extension NodeShell {
             replies.append(.notServed(rejection), to: caller)
         case .administer(_, _, _, let caller): replies.append(.notChanged(adminRejection), to: caller)
         case .report(_, _, let caller): replies.append(.noReport(adminRejection), to: caller)
-        default: break
+        case .abandonBackup: break
         }
     }
 }

@@ -188,7 +188,7 @@ extension NodeShell {
         guard phase.isLogOpen else { return }
         lanes.run(.log) { [log = lanes.log, limit = disk.segmentLimit] () throws(StorageError) in
             log.limitSegments(to: limit)
-            return try log.hasRoomForSegment() ? .logHasRoom : nil
+            return try log.hasRoomForSegment() ? .job(.logHasRoom) : nil
         }
     }
 }

@@ -178,28 +178,47 @@ package final class NodeShell {
     // MARK: Inputs
 
     package func handle(_ input: NodeInput) {
-        if case .failed = phase { return rejectAfterFailure(input) }
+        if case .failed = phase {
+            if case .request(let request) = input { rejectAfterFailure(request) }
+            return
+        }
         switch input {
-        case .tick, .message(.heartbeat, _, _), .message(.heartbeatReply, _, _): break
+        case .tick, .peer(.message(.heartbeat, _, _)), .peer(.message(.heartbeatReply, _, _)): break
         default: activeAt = now
         }
         switch input {
         case .tick: tick()
+        case .request(let request): handle(request)
+        case .peer(let event): handle(event)
+        case .job(let result): handle(result)
+        case .transferLeadership: _ = beginTransfer()
+        case .stop:
+            if phase == .running { phase = .draining }
+            reads.queue.rejectWatchers(&replies)
+        }
+    }
+
+    private func handle(_ request: NodeRequest) {
+        switch request {
         case .write(let proposal, let caller): admitWrite(proposal, caller)
         case .read(let query, let options, let caller): admitRead(.query(query, caller), options)
+        case .backUp(let step, let caller): backUp(step, caller)
+        case .abandonBackup(let id): if phase == .running { backups.end(id) }
+        case .administer(let request, let forwards, let stamp, let caller):
+            administer(request, forwards: forwards, stamp, caller)
+        case .report(let subject, let nodeName, let caller): requestReport(subject, of: nodeName, caller)
         case .stateHashed(let hasher, let hash, let caller):
             reads.hashed(hasher, hash, caller, isRunning: phase == .running, &replies)
         case .hashingFailed(let error, let caller): reads.failHashing(with: error, caller, &replies)
-        case .backUp(let step, let caller): backUp(step, caller)
-        case .abandonBackup(let id): if phase == .running { backups.end(id) }
         case .backupEnded(let part, let index, let caller):
             backups.end(part.id)
             replies.append(.part(part, index: index), to: caller)
         case .backupFailed(let id, let error, let caller): backups.fail(id, with: error, caller, &replies)
-        case .administer(let request, let forwards, let stamp, let caller):
-            administer(request, forwards: forwards, stamp, caller)
-        case .report(let subject, let nodeName, let caller): requestReport(subject, of: nodeName, caller)
+        }
+    }
 
+    private func handle(_ event: PeerEvent) {
+        switch event {
         case .message(let message, let member, let store): receive(message, from: member, store: store)
         case .peerConnected(let hello, let address, let acknowledged): connected(hello, at: address, acknowledged)
         case .peerAccepted(let hello): accepted(hello)
@@ -220,13 +239,19 @@ package final class NodeShell {
             discovery.noteFailedDials(in: report)
             links.update(report, at: clock())
             status.board.update { $0.peers = links.peers }
+        case .acquainted(let hello): discovery.acquaint(hello, &core, now: now)
         case .snapshotConnected(let member): outgoing.connection(to: member, isOpen: true)
         case .snapshotDisconnected(let member): outgoing.connection(to: member, isOpen: false)
         case .unknownToPeer(let hello): discovery.noteUnknown(to: hello)
         case .storeRejected(let hello): discovery.noteStoreRejected(by: hello)
         case .foundSuccessor(let cause): retire(because: cause)
-        case .acquainted(let hello): discovery.acquaint(hello, &core, now: now)
+        case .forwardedWritesEnded(let member, let replies): reply(replies, toForwardedBy: member)
+        case .forwardedChangesEnded(let member, let replies): reply(replies, toForwardedBy: member)
+        }
+    }
 
+    private func handle(_ result: JobResult) {
+        switch result {
         case .persisted(let sequence, let duration):
             status.metrics.syncLatency.observe(duration)
             core.persisted(sequence)
@@ -243,8 +268,8 @@ package final class NodeShell {
         case .applied(let run): finishApplying(run, duration: clock() - applier.runStart)
         case .entriesPrefetched(let cause): applier.prefetch.finish(cause)
         case .writePrefetched(let ticket, let work): admission.finishPrefetch(ticket, work)
-        case .renewalsPredicted(let predictions): applier.renewals.finishJob(predictions)
         case .deadlines(let scan, let term): finish(scan, in: term)
+        case .renewalsPredicted(let predictions): applier.renewals.finishJob(predictions)
         case .staleRecords(let scan): expiry.finish(scan, isDiskFull: disk.isFull, now: now)
         case .historyExtent(let extent): history.finishLookup(extent)
         case .archiveScan(let scan): archive.finish(scan, now: now, wallTime: history.wallClock?())
@@ -258,20 +283,13 @@ package final class NodeShell {
             if let installed = installation.progressed(progress, core: &core, now: now) {
                 finishInstalling(installed.offer, installed.configuration)
             }
-        case .backgroundDone(let outcome): backgroundEnded(outcome)
-        case .checkStep(let step): finish(step)
         case .readFailed(let error): suspect(error)
         case .suspectReread(let findings): finishRereading(findings)
+        case .checkStep(let step): finish(step)
         case .checkSaved(let error): checks.own.finishSaving(error)
+        case .backgroundDone(let outcome): backgroundEnded(outcome)
         case .freeSpace(let bytes, let files): measured(bytes: bytes, files: files)
-
-        case .forwardedWritesEnded(let member, let replies): reply(replies, toForwardedBy: member)
-        case .forwardedChangesEnded(let member, let replies): reply(replies, toForwardedBy: member)
-        case .transferLeadership: _ = beginTransfer()
         case .failed(let error): fail(error)
-        case .stop:
-            if phase == .running { phase = .draining }
-            reads.queue.rejectWatchers(&replies)
         case .closed: phase = .closed
         }
     }
@@ -444,18 +462,18 @@ package final class NodeShell {
                 do throws(StorageError) {
                     try log.append(group.entries)
                 } catch .full(let path) {
-                    return .persistenceRejected(sequence: group.sequence, path: path)
+                    return .job(.persistenceRejected(sequence: group.sequence, path: path))
                 }
                 try log.sync()
             }
-            return .persisted(sequence: group.sequence, duration: MonotonicClock.now - start)
+            return .job(.persisted(sequence: group.sequence, duration: MonotonicClock.now - start))
         }
     }
 
     private func submit(_ fetch: FetchRequest) {
         lanes.run(.fetch) { [log = lanes.log] () throws(StorageError) in
-            .fetched(
-                try log.read(from: fetch.from, through: fetch.through, maxBytes: fetch.maxBytes), for: fetch.member)
+            let entries = try log.read(from: fetch.from, through: fetch.through, maxBytes: fetch.maxBytes)
+            return .job(.fetched(entries, for: fetch.member))
         }
     }
 
@@ -500,7 +518,7 @@ package final class NodeShell {
         lanes.run(.log) { [log = lanes.log] () throws(StorageError) in
             try log.saveIfThereIsRoom(state)
             try log.close()
-            return .closed
+            return .job(.closed)
         }
     }
 }

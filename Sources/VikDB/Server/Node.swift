@@ -62,34 +62,34 @@ package final class Node: KeyValueService {
     // MARK: KeyValueService
 
     package func write(_ proposal: Proposal, for caller: Caller<WriteOutcome>) {
-        let offer = inbox.offer(.write(proposal, caller), bytes: proposal.payload.readableBytes)
+        let offer = inbox.offer(.request(.write(proposal, caller)), bytes: proposal.payload.readableBytes)
         if let rejection = offer.rejection { caller.deliver(.notApplied(rejection)) }
     }
 
     package func read(_ query: Query, _ options: ReadOptions, for caller: Caller<ReadOutcome>) {
-        let offer = inbox.offer(.read(query, options, caller), bytes: 0)
+        let offer = inbox.offer(.request(.read(query, options, caller)), bytes: 0)
         if let rejection = offer.rejection { caller.deliver(.notServed(rejection)) }
     }
 
     package func administer(
         _ request: AdminRequest, forwards: Bool, stamp: AuthorizationStamp, for caller: Caller<AdminOutcome>
     ) {
-        let offer = inbox.offer(.administer(request, forwards: forwards, stamp: stamp, caller), bytes: 0)
+        let offer = inbox.offer(.request(.administer(request, forwards: forwards, stamp: stamp, caller)), bytes: 0)
         if let rejection = offer.adminRejection { caller.deliver(.notChanged(rejection)) }
     }
 
     package func report(_ subject: PeerRequest.Subject, of nodeName: String, for caller: Caller<ReportOutcome>) {
-        let offer = inbox.offer(.report(subject, of: nodeName, caller), bytes: 0)
+        let offer = inbox.offer(.request(.report(subject, of: nodeName, caller)), bytes: 0)
         if let rejection = offer.adminRejection { caller.deliver(.noReport(rejection)) }
     }
 
     package func backUp(_ step: BackupStep, for caller: Caller<BackupOutcome>) {
-        let offer = inbox.offer(.backUp(step, caller), bytes: 0)
+        let offer = inbox.offer(.request(.backUp(step, caller)), bytes: 0)
         if let rejection = offer.rejection { caller.deliver(.notServed(rejection)) }
     }
 
     /// If the inbox is full, the backup times out instead.
-    package func abandonBackup(_ id: UInt64) { _ = inbox.offer(.abandonBackup(id), bytes: 0) }
+    package func abandonBackup(_ id: UInt64) { _ = inbox.offer(.request(.abandonBackup(id)), bytes: 0) }
 
     package func flush() { inbox.flush() }
 

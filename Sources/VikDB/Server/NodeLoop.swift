@@ -138,7 +138,7 @@ final class NodeLoop: TransportDelegate, NIOScheduledCallbackHandler {
     }
 
     private func reportLinks() {
-        if let links = sender.transport?.takeLinkChanges() { shell.handle(.linksChanged(links)) }
+        if let links = sender.transport?.takeLinkChanges() { shell.handle(.peer(.linksChanged(links))) }
     }
 
     private func publishWarnings() {
@@ -180,7 +180,7 @@ final class NodeLoop: TransportDelegate, NIOScheduledCallbackHandler {
         if case .peerRequest(let request) = message, let text = description(request.subject) {
             return sender.send(.peerReply(PeerReply(id: request.id, .text(text))), to: peer.member)
         }
-        handle(.message(message, from: peer.member, store: peer.store))
+        handle(.peer(.message(message, from: peer.member, store: peer.store)))
     }
 
     private func description(_ subject: PeerRequest.Subject) -> ByteBuffer? {
@@ -197,32 +197,33 @@ final class NodeLoop: TransportDelegate, NIOScheduledCallbackHandler {
     func transportConnected(_ peer: Hello, at address: String, _ channel: PeerChannel, acknowledged: AcknowledgedLog?) {
         handle(
             channel == .snapshot
-                ? .snapshotConnected(peer.member) : .peerConnected(peer, at: address, acknowledged: acknowledged))
-        if channel == .bulk { handle(.appendsOpened(peer.member)) }
+                ? .peer(.snapshotConnected(peer.member))
+                : .peer(.peerConnected(peer, at: address, acknowledged: acknowledged)))
+        if channel == .bulk { handle(.peer(.appendsOpened(peer.member))) }
         schedulePump()
     }
 
     func transportDisconnected(_ member: MemberID, _ channel: PeerChannel, because reason: CloseReason) {
-        handle(channel == .snapshot ? .snapshotDisconnected(member) : .peerDisconnected(member))
-        if channel == .bulk { handle(.appendsCutOff(member)) }
-        if channel == .bulk, reason == .unacknowledged { handle(.appendsTimedOut(member)) }
+        handle(channel == .snapshot ? .peer(.snapshotDisconnected(member)) : .peer(.peerDisconnected(member)))
+        if channel == .bulk { handle(.peer(.appendsCutOff(member))) }
+        if channel == .bulk, reason == .unacknowledged { handle(.peer(.appendsTimedOut(member))) }
         schedulePump()
     }
 
     func transportAccepted(_ peer: Hello) {
-        handle(.peerAccepted(peer))
+        handle(.peer(.peerAccepted(peer)))
     }
 
     func transportAcquainted(_ stranger: Hello) -> Bool {
         let mayBeNew = shell.mayBeNew(stranger)
-        handle(.acquainted(stranger))
+        handle(.peer(.acquainted(stranger)))
         schedulePump()
         if !mayBeNew, shell.cluster == .zero { verifyOwnIdentity(from: stranger) }
         return mayBeNew
     }
 
     func transportIsUnknown(to peer: Hello) {
-        handle(.unknownToPeer(peer))
+        handle(.peer(.unknownToPeer(peer)))
         verifyOwnIdentity(from: peer)
         schedulePump()
     }
@@ -236,12 +237,12 @@ final class NodeLoop: TransportDelegate, NIOScheduledCallbackHandler {
     }
 
     func transportIsRejected(by peer: Hello) {
-        handle(.storeRejected(peer))
+        handle(.peer(.storeRejected(peer)))
         schedulePump()
     }
 
     func transportFoundSuccessor(cause: String) {
-        handle(.foundSuccessor(cause: cause))
+        handle(.peer(.foundSuccessor(cause: cause)))
         schedulePump()
     }
 

@@ -146,11 +146,15 @@ private final class SimulatedService: KeyValueService {
 
     func randomSecret() -> [UInt8] { random.withLock { random in (0..<32).map { _ in random.next() } } }
 
-    func write(_ proposal: Proposal, for caller: Caller<WriteOutcome>) { inputs.append(.write(proposal, caller)) }
+    func write(_ proposal: Proposal, for caller: Caller<WriteOutcome>) {
+        inputs.append(.request(.write(proposal, caller)))
+    }
 
     /// Also checks that only the last entry of a batch takes its changes beyond the requested size.
     func read(_ query: Query, _ options: ReadOptions, for caller: Caller<ReadOutcome>) {
-        guard case .changes(_, let maxBytes) = query else { return inputs.append(.read(query, options, caller)) }
+        guard case .changes(_, let maxBytes) = query else {
+            return inputs.append(.request(.read(query, options, caller)))
+        }
         let sink = ReplySink<ReadOutcome> { [violations] replies in
             for case .served(.changes(let batch?), _) in replies.map(\.outcome) {
                 let bytes = batch.entries.dropLast().flatMap(\.changes).reduce(0) { $0 + $1.bytes }
@@ -158,21 +162,23 @@ private final class SimulatedService: KeyValueService {
             }
             caller.sink.deliver(replies)
         }
-        inputs.append(.read(query, options, Caller(sink, requestID: caller.requestID)))
+        inputs.append(.request(.read(query, options, Caller(sink, requestID: caller.requestID))))
     }
 
     func administer(
         _ request: AdminRequest, forwards: Bool, stamp: AuthorizationStamp, for caller: Caller<AdminOutcome>
     ) {
-        inputs.append(.administer(request, forwards: forwards, stamp: stamp, caller))
+        inputs.append(.request(.administer(request, forwards: forwards, stamp: stamp, caller)))
     }
 
     func report(_ subject: PeerRequest.Subject, of nodeName: String, for caller: Caller<ReportOutcome>) {
-        inputs.append(.report(subject, of: nodeName, caller))
+        inputs.append(.request(.report(subject, of: nodeName, caller)))
     }
 
-    func backUp(_ step: BackupStep, for caller: Caller<BackupOutcome>) { inputs.append(.backUp(step, caller)) }
-    func abandonBackup(_ id: UInt64) { inputs.append(.abandonBackup(id)) }
+    func backUp(_ step: BackupStep, for caller: Caller<BackupOutcome>) {
+        inputs.append(.request(.backUp(step, caller)))
+    }
+    func abandonBackup(_ id: UInt64) { inputs.append(.request(.abandonBackup(id))) }
     var status: NodeStatus { board.status }
     var counters: NodeCounters { board.counters }
     var metrics: NodeMetrics { board.metrics }

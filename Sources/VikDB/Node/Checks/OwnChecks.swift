@@ -90,7 +90,7 @@ struct OwnChecks {
         guard run.isRequested || bytesAhead < options.checkStepBytes else { return }
         stepStart = now
         lanes.run(nextLane) { [worker, bytes = options.checkStepBytes] in
-            .checkStep(worker.step(at: run.index, bytes: bytes, isSpaceShort: isSpaceShort))
+            .job(.checkStep(worker.step(at: run.index, bytes: bytes, isSpaceShort: isSpaceShort)))
         }
     }
 
@@ -146,9 +146,9 @@ struct OwnChecks {
         lanes.run(.check) { [durable, directory, fileSystem] in
             do throws(StorageError) {
                 try durable.write(in: directory, fileSystem)
-                return .checkSaved(nil)
+                return .job(.checkSaved(nil))
             } catch {
-                return .checkSaved(error)
+                return .job(.checkSaved(error))
             }
         }
     }

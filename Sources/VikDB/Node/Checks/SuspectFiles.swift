@@ -42,7 +42,7 @@ struct SuspectFiles {
         if errors.count < CheckResults.maxDamagedFiles { errors.append(error) }
     }
 
-    /// Each step of the scrub ends with ``NodeInput/suspectReread(_:)``.
+    /// Each step of the scrub ends with ``JobResult/suspectReread(_:)``.
     mutating func beginScrubIfDue(now: NodeInstant) {
         guard let error = errors.first, !isScrubbing, now >= resumeAt else { return }
         isScrubbing = true
@@ -51,7 +51,7 @@ struct SuspectFiles {
             var scrub = Scrub(of: store, fileSystem)
             scrub.addFile(at: error.path, of: lanes.log, in: logDirectory, or: lanes.engine)
             worker.scrub.withLock { [scrub] in $0 = scrub }
-            return .suspectReread(nil)
+            return .job(.suspectReread(nil))
         }
     }
 
@@ -59,7 +59,7 @@ struct SuspectFiles {
         lanes.run(.check) { [worker] in
             worker.scrub.withLock { scrub in
                 scrub?.step(bytes: Self.stepBytes)
-                return .suspectReread(scrub?.isFinished == false ? nil : scrub.take()?.findings)
+                return .job(.suspectReread(scrub?.isFinished == false ? nil : scrub.take()?.findings))
             }
         }
     }

@@ -18,7 +18,7 @@ struct BackgroundWork {
             isBusy = true
             return lanes.run(.background) { [log = lanes.log] () throws(StorageError) in
                 try log.removeDiscarded()
-                return .backgroundDone(.removed)
+                return .job(.backgroundDone(.removed))
             }
         }
         guard now >= retryAt else { return }
@@ -30,10 +30,10 @@ struct BackgroundWork {
         lanes.run(.background) { () throws(StorageError) in
             do throws(StorageError) {
                 let isDone = try job.runIfThereIsRoom()
-                guard isDone else { return .backgroundDone(.postponed) }
-                return .backgroundDone(job.writesFiles ? .done : .removed)
+                guard isDone else { return .job(.backgroundDone(.postponed)) }
+                return .job(.backgroundDone(job.writesFiles ? .done : .removed))
             } catch .full(let path) {
-                return .backgroundDone(.rejected(path: path))
+                return .job(.backgroundDone(.rejected(path: path)))
             }
         }
     }

@@ -54,8 +54,9 @@ struct LogUpkeep {
                 bytes.append(try fileSystem.availableBytes(directory))
                 files = min(files, try fileSystem.availableFiles(directory))
             }
-            return .freeSpace(
-                bytes: Self.free(log: bytes[0], tables: bytes[1], history: engine.historyBytes), files: files)
+            return .job(
+                .freeSpace(
+                    bytes: Self.free(log: bytes[0], tables: bytes[1], history: engine.historyBytes), files: files))
         }
     }
 

@@ -104,7 +104,7 @@ final class QueryRunner: Sendable {
                 if case .notServed(.behind) = outcome {
                     var options = ReadOptions(.linearizable, minIndex: read.minIndex)
                     options.token = read.token
-                    lanes.post(.read(query, options, caller))
+                    lanes.post(.request(.read(query, options, caller)))
                     continue
                 }
                 replies.append(outcome, to: caller)
@@ -113,7 +113,7 @@ final class QueryRunner: Sendable {
                 continue
             } catch {
                 replies.append(.notServed(rejection(for: error)), to: caller)
-                lanes.post(.readFailed(error))
+                lanes.post(.job(.readFailed(error)))
             }
             // Watchers wait for other clients' writes, so they do not count towards read latency.
             if !read.isForChanges { arrivals.append(read.since) }

@@ -93,9 +93,9 @@ struct ReadService {
 
     private func hashPiece(_ hasher: StateHasher, _ caller: Caller<ReadOutcome>) {
         lanes.runRead(.snapshot) { () throws(StorageError) in
-            .stateHashed(hasher, try hasher.next(targetBytes: Self.hashedBytes), caller)
+            .request(.stateHashed(hasher, try hasher.next(targetBytes: Self.hashedBytes), caller))
         } onError: { error in
-            .hashingFailed(error, caller)
+            .request(.hashingFailed(error, caller))
         }
     }
 

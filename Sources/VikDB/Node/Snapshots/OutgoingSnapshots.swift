@@ -123,7 +123,7 @@ struct OutgoingSnapshots {
         let member = sender.member
         let transfer = sender.offer.transfer
         lanes.run(.fetch) { () throws(StorageError) in
-            .snapshotProgress(member, transfer: transfer, .read(try producer.read()))
+            .job(.snapshotProgress(member, transfer: transfer, .read(try producer.read())))
         }
     }
 
@@ -134,7 +134,7 @@ struct OutgoingSnapshots {
             sender.read(product, now)
             guard case .chunk(let chunk) = product else { return }
             lanes.run(.compress) { [producer = sender.producer] in
-                .snapshotProgress(member, transfer: transfer, .compressed(producer.compress(chunk)))
+                .job(.snapshotProgress(member, transfer: transfer, .compressed(producer.compress(chunk))))
             }
         case .compressed(let chunk): sender.add(chunk, now)
         }

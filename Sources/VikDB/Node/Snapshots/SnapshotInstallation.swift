@@ -87,14 +87,15 @@ struct SnapshotInstallation {
         lanes.run(.snapshot) { [intake = receiver.intake, serial = receiver.serial] () throws(StorageError) in
             do throws(SnapshotIntake.Failure) {
                 try intake.write(chunk)
-                return .snapshotInstallation(
-                    .wrote(serial: serial, sequence: chunk.sequence, rawBytes: UInt64(chunk.rawBytes)))
+                return .job(
+                    .snapshotInstallation(
+                        .wrote(serial: serial, sequence: chunk.sequence, rawBytes: UInt64(chunk.rawBytes))))
             } catch {
                 switch error {
                 case .malformed(let reason):
-                    return .snapshotInstallation(.rejected(serial: serial, reason: reason))
+                    return .job(.snapshotInstallation(.rejected(serial: serial, reason: reason)))
                 case .storage(.full(let path)):
-                    return .snapshotInstallation(.rejected(serial: serial, reason: Self.noSpace(at: path)))
+                    return .job(.snapshotInstallation(.rejected(serial: serial, reason: Self.noSpace(at: path))))
                 case .storage(let error): throw error
                 }
             }
@@ -172,9 +173,9 @@ struct SnapshotInstallation {
         lanes.run(.background) { [intake = receiver.intake] () throws(StorageError) in
             do throws(StorageError) {
                 try intake.install(term: offer.indexTerm)
-                return .snapshotInstallation(.replacedTables)
+                return .job(.snapshotInstallation(.replacedTables))
             } catch .full(let path) {
-                return .snapshotInstallation(.keptTables(reason: Self.noSpace(at: path)))
+                return .job(.snapshotInstallation(.keptTables(reason: Self.noSpace(at: path))))
             }
         }
     }
@@ -216,7 +217,7 @@ struct SnapshotInstallation {
             do throws(StorageError) {
                 try log.reset(toFollow: offer.index, term: offer.indexTerm)
             } catch .full {
-                return .snapshotInstallation(.keptLog)
+                return .job(.snapshotInstallation(.keptLog))
             }
             return .job(.snapshotInstallation(.replacedLog(try RecoveredNode.storedConfiguration(of: engine))))
         }

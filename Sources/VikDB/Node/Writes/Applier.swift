@@ -50,7 +50,7 @@ struct Applier {
                 if let cached { cached } else {
                     try log.read(from: run.lowerBound, through: run.upperBound, maxBytes: maxBytes)
                 }
-            return .applied(AppliedRun(entries, try engine.apply(entries, reading: reads)))
+            return .job(.applied(AppliedRun(entries, try engine.apply(entries, reading: reads))))
         }
         return nil
     }

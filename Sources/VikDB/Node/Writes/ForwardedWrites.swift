@@ -141,7 +141,7 @@ struct ForwardedWrites {
     /// batches.
     mutating func sink(for member: MemberID, _ lanes: NodeLanes) -> ReplySink<WriteOutcome> {
         if let sink = sinks[member] { return sink }
-        let sink = ReplySink<WriteOutcome> { lanes.post(.forwardedWritesEnded(member, $0)) }
+        let sink = ReplySink<WriteOutcome> { lanes.post(.peer(.forwardedWritesEnded(member, $0))) }
         sinks[member] = sink
         return sink
     }

@@ -90,19 +90,19 @@ struct KeyPrefetch {
                 lookups += ofEntry
                 weight += ofEntry.reduce(0) { $0 + $1.weight }
             }
-            return try ParallelRead.run(lookups, on: lanes) { _ in .entriesPrefetched(cause) }
+            return try ParallelRead.run(lookups, on: lanes) { _ in .job(.entriesPrefetched(cause)) }
         }
     }
 
     /// Reads the keys of a waiting write, then measures it in a trial run. Ends with
-    /// ``NodeInput/writePrefetched(_:_:)``.
+    /// ``JobResult/writePrefetched(_:_:)``.
     func begin(_ proposal: Proposal, _ ticket: PrefetchTicket) {
         lanes.run(.prefetch) { [lanes] () throws(StorageError) in
             let lookups = try lanes.engine.view().lookups(of: proposal)
             return try ParallelRead.run(lookups, on: lanes) { read throws(StorageError) in
                 var work = try lanes.engine.view().trialRun(of: proposal) ?? MeasuredWork(keys: lookups.count)
                 work.readBytes += read.bytes
-                return .writePrefetched(ticket, work)
+                return .job(.writePrefetched(ticket, work))
             }
         }
     }

@@ -52,14 +52,14 @@ struct RenewalPredictor {
         }
     }
 
-    /// Starts jobs for the renewals that are still unapplied. Each ends with ``NodeInput/renewalsPredicted(_:)``.
+    /// Starts jobs for the renewals that are still unapplied. Each ends with ``JobResult/renewalsPredicted(_:)``.
     mutating func startJobs(applied: LogIndex) {
         while let first = waiting.first, first.index <= applied { waiting.removeFirst() }
         while jobs < Self.maxJobs, !waiting.isEmpty {
             jobs += 1
             let renewals = takeRenewalsForJob()
             lanes.run(.fetch) { [hazards, engine = lanes.engine] () throws(StorageError) in
-                .renewalsPredicted(try hazards.predict(renewals, from: engine.view()))
+                .job(.renewalsPredicted(try hazards.predict(renewals, from: engine.view())))
             }
         }
     }

@@ -65,7 +65,7 @@ func layer(_ folder: String, on lower: [String], with others: [Target.Dependency
 func testSupport(_ folder: String, _ dependencies: [Target.Dependency]) -> Target {
     .target(
         name: "Vik\(folder)TestSupport", dependencies: dependencies + ["VikTestSupport", nioCore],
-        path: "Tests/VikTestSupport/" + folder, swiftSettings: strict)
+        path: "Tests/Support/" + folder, swiftSettings: strict)
 }
 
 func testTarget(_ name: String, _ dependencies: [Target.Dependency], exclude: [String] = []) -> Target {
@@ -145,10 +145,10 @@ let package = Package(
             ],
             path: "Sources/vikbench", swiftSettings: strict),
 
-        .target(name: "CVikTestDefaults", path: "Tests/VikTestSupport/Defaults", publicHeadersPath: "."),
+        .target(name: "CVikTestDefaults", path: "Tests/Support/Defaults", publicHeadersPath: "."),
         .target(
             name: "VikTestSupport", dependencies: ["CVikOpenSSL", "VikPlatform", nioCore, logging],
-            path: "Tests/VikTestSupport/General", swiftSettings: strict),
+            path: "Tests/Support/General", swiftSettings: strict),
         testSupport("Storage", ["VikStorage", "VikNetwork"]),
         testSupport("Service", ["VikService"]),
         testSupport("Network", ["VikNetwork", nioPosix, nioSSL]),
@@ -156,13 +156,13 @@ let package = Package(
         .target(
             name: "VikSimulator",
             dependencies: layers + ["VikStorageTestSupport", "VikServiceTestSupport", nioCore, nioEmbedded, logging],
-            path: "Tests/VikSimulator", swiftSettings: strict),
+            path: "Tests/Support/Simulator", swiftSettings: strict),
         .executableTarget(
-            name: "VikSoak", dependencies: ["VikSimulator", arguments], path: "Tests/VikSoak", swiftSettings: strict),
+            name: "VikSoak", dependencies: ["VikSimulator", arguments], path: "Tests/Tools/VikSoak", swiftSettings: strict),
         .executableTarget(
-            name: "VikScenarioDriver", dependencies: ["VikClient"], path: "Tests/VikScenarioDriver",
+            name: "VikScenarioDriver", dependencies: ["VikClient"], path: "Tests/Tools/VikScenarioDriver",
             swiftSettings: strict),
-        .executableTarget(name: "VikLint", path: "Tests/VikLint", swiftSettings: strict),
+        .executableTarget(name: "VikLint", path: "Tests/Tools/VikLint", swiftSettings: strict),
 
         testTarget("VikWireTests", ["VikWire", "CVikZlib"]),
         testTarget("VikPlatformTests", ["VikPlatform"]),

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs the static checks: source formatting, and the rules in Tests/VikLint for layers, names, documents and long lines.
+# Runs the static checks: source formatting, and the rules in Tests/Tools/VikLint for layers, names, documents and long lines.
 # scripts/lint-scripts.sh checks the shell, Python and JavaScript. Prints each finding with its file and line.
 set -euo pipefail
 cd "$(dirname "$0")/.."

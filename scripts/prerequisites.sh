@@ -19,7 +19,7 @@ if [[ $("$swift" --version 2>&1) =~ Swift\ version\ ([0-9]+)\.([0-9]+) ]] &&
     exit 1
 fi
 
-# The package of each program among the cases of Prerequisite, in Tests/VikTestSupport.
+# The package of each program among the cases of Prerequisite, in Tests/Support.
 declare -rA test_programs=(
     [curl]=curl [git]=git [ip]=iproute2 [jq]=jq [nft]=nftables [nginx]=nginx-light [node]=nodejs [openssl]=openssl
     [pkill]=procps [prometheus]=prometheus [python3]=python3 [rclone]=rclone [script]=bsdutils

@@ -10,7 +10,7 @@ import { toHex } from './bytes.js';
  * @typedef {{ steps: Step[], idempotencyKey: string }} Batch
  */
 
-// The command divides its transactions in the same way; Tests/Undo/cases.json checks both.
+// The command divides its transactions in the same way; Tests/Fixtures/Undo/cases.json checks both.
 const maxWholeKeys = 1000;
 const maxWholeBytes = 8 << 20;
 /** For a plan that is not written whole. Each key takes two of the 128 items that a node of 0.7 allows by default. */

@@ -1,4 +1,4 @@
-"""The Python client as the shared scenarios see it. Tests/VikScenarioDriver is its twin.
+"""The Python client as the shared scenarios see it. Tests/Tools/VikScenarioDriver is its twin.
 
     scenario_driver.py TIMEOUT
 

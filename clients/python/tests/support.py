@@ -17,7 +17,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 REPOSITORY = Path(__file__).resolve().parents[3]
-CERTIFICATES = REPOSITORY / "Tests/Certificates"
+CERTIFICATES = REPOSITORY / "Tests/Fixtures/Certificates"
 IDENTITY = {"cert_file": CERTIFICATES / "client.pem", "key_file": CERTIFICATES / "client.key"}
 AUTHORITY = CERTIFICATES / "authority.pem"
 # How long to wait for what must happen. A test that passes never waits this long.

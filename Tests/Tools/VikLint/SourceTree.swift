@@ -43,7 +43,7 @@ package struct SourceTree {
 
     /// Reads this repository.
     package init() throws {
-        let root = URL(filePath: #filePath).deletingLastPathComponent().appending(path: "../..").standardized
+        let root = URL(filePath: #filePath).deletingLastPathComponent().appending(path: "../../..").standardized
         let files = FileManager.default
         var paths = try files.contentsOfDirectory(atPath: root.path)
         for folder in ["Sources", "Tests", "clients", "deploy", "docs", "scripts"] {

@@ -19,7 +19,7 @@ package struct NameRules {
         }
         let unused = exceptions.keys.filter { (places[$0]?.count ?? 0) < 2 }.map {
             Finding(
-                path: "Tests/VikLint/NameRules.swift", line: 1,
+                path: "Tests/Tools/VikLint/NameRules.swift", line: 1,
                 message: "there are no two \($0): remove it from the exceptions")
         }
         return duplicates + unused

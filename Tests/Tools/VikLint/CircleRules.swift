@@ -22,7 +22,7 @@ package struct CircleRules {
 
     package init(allowed: [AllowedCircle]) { self.allowed = allowed }
 
-    private static let list = "Tests/VikLint/AllowedCircles.swift"
+    private static let list = "Tests/Tools/VikLint/AllowedCircles.swift"
 
     package func findings(in sources: [SwiftSource]) -> [Finding] {
         var findings: [Finding] = []

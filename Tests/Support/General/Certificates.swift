@@ -1,9 +1,9 @@
 import Foundation
 
-/// The files in `Tests/Certificates`; `make.sh` in that folder describes them.
+/// The files in `Tests/Fixtures/Certificates`; `make.sh` in that folder describes them.
 package enum Certificates {
     private static let root = URL(filePath: #filePath).deletingLastPathComponent()
-        .appending(path: "../../Certificates").standardized
+        .appending(path: "../../Fixtures/Certificates").standardized
 
     /// Nodes refuse files that another user owns or may write, as those of a checkout often are.
     private static let privateCopies: TemporaryDirectory = {

@@ -48,7 +48,7 @@ package struct SecureConnection {
 
     /// - Parameters:
     ///   - receiveBuffer: bytes that the kernel buffers before they are read; nil means the default.
-    ///   - name: the certificate in `Tests/Certificates` that the client presents, if it has one.
+    ///   - name: the certificate in `Tests/Fixtures/Certificates` that the client presents, if it has one.
     package init(
         port: Int, group: any EventLoopGroup, receiveBuffer: Int? = nil, showing name: String? = nil
     ) async throws {
@@ -90,7 +90,7 @@ package struct SecureConnection {
 
 extension APICredentials {
     /// - Parameters:
-    ///   - certificate: a file in `Tests/Certificates`.
+    ///   - certificate: a file in `Tests/Fixtures/Certificates`.
     ///   - key: its key.
     ///   - clientAuthority: a CA file there; if nil, clients need no certificate.
     package static func test(

@@ -3,7 +3,7 @@ import Foundation
 /// Checks that the documents' references to the code and to each other resolve.
 extension SourceTree {
     package func documentFindings() -> [Finding] {
-        let files = documents + sources.map(\.file).filter { !$0.path.hasPrefix("Tests/VikLint/") }
+        let files = documents + sources.map(\.file).filter { !$0.path.hasPrefix("Tests/Tools/VikLint/") }
         return metricFindings() + invariantFindings(files) + documents.flatMap(linkFindings)
     }
 

@@ -42,27 +42,27 @@ lint:
 # Whether docs/openapi.yaml and the node agree.
 api-check: build
 	@scripts/prerequisites.sh api-check
-	@scripts/api-check.sh
+	@Tests/Integration/API/api-check.sh
 
 # Whether etcd's clients work unchanged. QUICK=1 leaves out Patroni.
 etcd-check: build
 	@scripts/prerequisites.sh $(if $(QUICK),etcd-quick-check,etcd-check)
-	@scripts/etcd-check.sh $(if $(QUICK),--quick)
+	@Tests/Integration/Etcd/etcd-check.sh $(if $(QUICK),--quick)
 
 # Whether archives survive restricted keys, failing servers and signals. QUICK=1 tries only a bucket, with one rclone.
 archive-check: build
 	@scripts/prerequisites.sh archive-check
-	@scripts/archive-check.sh $(if $(QUICK),--quick)
+	@Tests/Integration/Archive/archive-check.sh $(if $(QUICK),--quick)
 
 # Whether the alert rules and the dashboard of deploy/monitoring work, with a live cluster.
 monitoring-check: build
 	@scripts/prerequisites.sh monitoring-check
-	@scripts/monitoring-check.sh
+	@Tests/Integration/Monitoring/monitoring-check.sh
 
 # The web page in headless Chromium. Its screenshots replace those in docs/images, unless IMAGES names a directory.
 ui-check: build
 	@scripts/prerequisites.sh ui-check
-	@scripts/ui-check.sh $(IMAGES)
+	@Tests/Integration/WebUI/ui-check.sh $(IMAGES)
 
 # Programs for other machines, in ./dist. VIKDB_BINARIES=DIR packs those in DIR instead of building.
 dist:
@@ -95,33 +95,33 @@ image:
 # Builds the image, and follows the manual for Compose and Kubernetes beside a writer. Needs root.
 container-check:
 	@scripts/prerequisites.sh container-check
-	@scripts/container-check.sh
+	@Tests/Integration/Containers/container-check.sh
 
 # Installs, upgrades and removes the package of `make deb` in a fresh Debian. Needs root.
 deb-check:
 	@scripts/prerequisites.sh deb-check
-	@scripts/deb-check.sh
+	@Tests/Integration/Install/deb-check.sh
 
 # `make run` and `make test` for an ordinary user of a minimal Debian. Needs root.
 fresh-system-check:
 	@scripts/prerequisites.sh fresh-system-check
-	@scripts/fresh-system-check.sh
+	@Tests/Integration/Install/fresh-system-check.sh
 
 # Starts clusters from programs installed outside the checkout, and runs the examples of both clients as installed.
 # PART=programs or PART=dependency runs one half.
 install-check: build
 	@scripts/prerequisites.sh install-check
-	@scripts/install-check.sh $(PART)
+	@Tests/Integration/Install/install-check.sh $(PART)
 
 # Whether programs written for the last release of VikClient still compile. Needs the git history.
 compat-check:
 	@scripts/prerequisites.sh build
-	@scripts/compat-check.sh $(RELEASE)
+	@Tests/Integration/Compatibility/compat-check.sh $(RELEASE)
 
 # The last release's Python tests, against this client and node. Needs the git history.
 released-client-check: build
 	@scripts/prerequisites.sh test
-	@scripts/released-client-check.sh
+	@Tests/Integration/Compatibility/released-client-check.sh
 
 # Whether an operation takes more instructions than recorded.
 instruction-check: build
@@ -131,7 +131,7 @@ instruction-check: build
 # A cluster of the last release, or of COMMIT, upgraded to this build. Needs the git history.
 upgrade-check:
 	@scripts/prerequisites.sh test
-	@scripts/upgrade-check.sh $(COMMIT)
+	@Tests/Integration/Compatibility/upgrade-check.sh $(COMMIT)
 
 # The simulator on all its fixed seeds, of which `make test` runs a sample, and CI the 220 that its coverage check needs.
 SEEDS ?= 400

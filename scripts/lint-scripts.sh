@@ -41,7 +41,8 @@ while read -r file; do
         sh) shell+=("$file") ;;
         py)
             python+=("$file")
-            [[ $file == *Tests/* ]] || python_sources+=("$file")
+            # The API check is typed like a source file.
+            [[ $file == *Tests/* && $file != Tests/Integration/API/* ]] || python_sources+=("$file")
             ;;
         js | mjs)
             javascript+=("$file")

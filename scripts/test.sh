@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Builds everything, and runs all tests except those of scripts/upgrade-check.sh.
+# Builds everything, and runs all tests except those of Tests/Integration/Compatibility/upgrade-check.sh.
 #
 #     VIK_SEED=… scripts/test.sh      replays the random tests with a seed that an earlier run printed
 #     scripts/test.sh --only REGEX    runs the suites that match, or Python's files, such as test_lock

@@ -1,4 +1,4 @@
-"""Bulk writers, beside which Tests/Etcd checks that leases keep working."""
+"""Bulk writers, beside which Tests/Integration/Etcd checks that leases keep working."""
 import base64
 import contextlib
 import http.client

@@ -6,7 +6,7 @@ import VikWire
 
 extension ProcessTests {
     /// A rolling upgrade from an earlier build to this one, under load. It needs the earlier build: see
-    /// `scripts/upgrade-check.sh`.
+    /// `Tests/Integration/Compatibility/upgrade-check.sh`.
     @Suite struct UpgradeTests {
         private static let earlier = ProcessInfo.processInfo.environment["VIK_OLD_VIKDB"]
 

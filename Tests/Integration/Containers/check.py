@@ -1,4 +1,4 @@
-"""One part of scripts/container-check.sh. Arguments: the folder with the image, and the part."""
+"""One part of Tests/Integration/Containers/container-check.sh. Arguments: the folder with the image, and the part."""
 
 import json
 import os

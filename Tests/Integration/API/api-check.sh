@@ -2,12 +2,12 @@
 # Checks that docs/openapi.yaml is valid, that a Python client generated from it works, and that ./vikdb conforms to it:
 # schemathesis sends a node valid and invalid requests for two minutes.
 #
-#     scripts/api-check.sh
-#     VIK_SEED=7 scripts/api-check.sh                                  # different requests
-#     scripts/api-check.sh --include-path /kv/txn --max-time 20        # schemathesis options
-#     VIKDB=/usr/local/bin/vikdb scripts/api-check.sh                  # another program
+#     Tests/Integration/API/api-check.sh
+#     VIK_SEED=7 Tests/Integration/API/api-check.sh                                  # different requests
+#     Tests/Integration/API/api-check.sh --include-path /kv/txn --max-time 20        # schemathesis options
+#     VIKDB=/usr/local/bin/vikdb Tests/Integration/API/api-check.sh                  # another program
 set -euo pipefail
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../../.."
 
 readonly document=$PWD/docs/openapi.yaml
 readonly program=${VIKDB:-./vikdb}
@@ -84,7 +84,7 @@ until curl -s -f -m 1 -o "$work/readyz" "$url/readyz"; do
     sleep 0.1
 done
 
-PYTHONPATH=$work "$tools/bin/python" scripts/client-check.py "$document" "$url" >"$work/client.log" 2>&1 \
+PYTHONPATH=$work "$tools/bin/python" Tests/Integration/API/client-check.py "$document" "$url" >"$work/client.log" 2>&1 \
     || fail client.log "The client generated from docs/openapi.yaml does not work"
 cat "$work/client.log"
 

@@ -3,13 +3,13 @@
 # with a space, without sudo, with umask 002 and 1,024 descriptors. Then it repeats the tests in other surroundings.
 # Processes and mounts live in namespaces of their own, which end with the script. Needs root.
 #
-#     scripts/fresh-system-check.sh
-#     SYSTEM=DIR scripts/fresh-system-check.sh [STEP…]      keeps the system in DIR, so that steps can be repeated
+#     Tests/Integration/Install/fresh-system-check.sh
+#     SYSTEM=DIR Tests/Integration/Install/fresh-system-check.sh [STEP…]      keeps the system in DIR, so that steps can be repeated
 #     SHARED='/mirror …' DEBIAN_MIRROR=http://… scripts/…   folders that the system may read; for debootstrap
 #
 # shellcheck disable=SC2317,SC2329  # The steps are called by name.
 set -euo pipefail
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../../.."
 
 if [ "${1:-}" != --inside ]; then
     if [ "$(id -u)" != 0 ]; then
@@ -19,7 +19,7 @@ if [ "${1:-}" != --inside ]; then
     # /tmp may be too small, or forbid devices.
     temporary=$(mktemp -d -p /var/tmp)
     unshare --mount --pid --fork --kill-child --mount-proc \
-        scripts/fresh-system-check.sh --inside "${SYSTEM:-$temporary/system}" "$@" &
+        Tests/Integration/Install/fresh-system-check.sh --inside "${SYSTEM:-$temporary/system}" "$@" &
     namespaces=$!
     # The first process of a namespace takes all others with it.
     trap 'pkill -KILL -P "$namespaces" || true; wait "$namespaces" || true; rm -rf "$temporary"' EXIT

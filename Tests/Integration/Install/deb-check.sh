@@ -2,10 +2,10 @@
 # Tries the package of scripts/deb.sh in a fresh Debian: installs it, runs the node as its service would, upgrades,
 # removes and purges. Processes and mounts live in namespaces of their own, which end with the script. Needs root.
 #
-#     scripts/deb-check.sh
-#     DEBIAN_RELEASE=trixie DEBIAN_MIRROR=http://… scripts/deb-check.sh      default: bookworm, from deb.debian.org
+#     Tests/Integration/Install/deb-check.sh
+#     DEBIAN_RELEASE=trixie DEBIAN_MIRROR=http://… Tests/Integration/Install/deb-check.sh      default: bookworm, from deb.debian.org
 set -euo pipefail
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../../.."
 
 if [ "${1:-}" != --inside ]; then
     if [ "$(id -u)" != 0 ]; then

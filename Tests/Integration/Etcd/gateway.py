@@ -14,7 +14,7 @@ import unittest
 from collections.abc import Sequence
 from typing import Any
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "scripts", "measure"))
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../../scripts/measure"))
 import bulk  # noqa: E402, F401
 from cluster import ROOT, Cluster, Node, free_port, wait_for  # noqa: E402, F401
 from etcd import etcd_cluster  # noqa: E402

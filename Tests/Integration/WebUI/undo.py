@@ -11,7 +11,7 @@ from browser import ENTER
 from helpers import eventually, expect, get, path, patiently, put, wait_until_serving
 from history import current_index
 
-CASES = Path(__file__).parent.parent / "Fixtures/Undo/cases.json"
+CASES = Path(__file__).parents[2] / "Fixtures/Undo/cases.json"
 
 # Replaces the response to one request whose URL contains `part`, after letting `skipped` of them pass.
 MOCK = """

@@ -3,10 +3,10 @@
 # nodes under load and a real Prometheus, every dashboard query must return data and no alert may fire. Scraping must
 # go on once tokens are enforced, and damage to a log must fire its alert.
 #
-#     scripts/monitoring-check.sh
-#     VIK_PROGRAMS=/usr/local/bin scripts/monitoring-check.sh      # use vikdb and vikbench from that folder
+#     Tests/Integration/Monitoring/monitoring-check.sh
+#     VIK_PROGRAMS=/usr/local/bin Tests/Integration/Monitoring/monitoring-check.sh      # use vikdb and vikbench from that folder
 set -euo pipefail
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../../.."
 
 programs=$(realpath "${VIK_PROGRAMS:-.}")
 readonly monitoring=$PWD/deploy/monitoring

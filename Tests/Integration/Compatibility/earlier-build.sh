@@ -2,11 +2,11 @@
 # Builds an earlier commit, unless that was done before, and prints the folder with its `vikdb` and `VikClient.json`,
 # a description of the client's API.
 #
-#     scripts/earlier-build.sh [COMMIT]      default: the last release
+#     Tests/Integration/Compatibility/earlier-build.sh [COMMIT]      default: the last release
 #
 # It builds in .build, to share the compiled dependencies. The next build there compiles VikDB's own sources again.
 set -euo pipefail
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../../.."
 
 last_release=$(cat scripts/last-release.txt)
 if ! commit=$(git rev-parse --quiet --verify "${1:-$last_release}^{commit}"); then
@@ -24,7 +24,7 @@ if [ ! -x "$folder/vikdb" ]; then
     # A cached build plan could be this checkout's, and the checks would then compare it with itself.
     scripts/swift-build.sh --product vikdb --package-path "$folder/source" --scratch-path .build \
         --disable-build-manifest-caching >&2
-    [ ! -d "$folder/source/Sources/VikClient" ] || scripts/client-api.sh "$folder/VikClient.json"
+    [ ! -d "$folder/source/Sources/VikClient" ] || Tests/Integration/Compatibility/client-api.sh "$folder/VikClient.json"
     mv .build/release/vikdb "$folder/vikdb"
     rm -rf "$folder/source"
 fi

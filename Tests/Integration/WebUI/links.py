@@ -30,7 +30,7 @@ def member_in(case, number):
 
 
 def judges_links_as_the_commands_do(page):
-    for case in json.loads((Path(__file__).parents[1] / "Fixtures/links.json").read_text()):
+    for case in json.loads((Path(__file__).parents[2] / "Fixtures/links.json").read_text()):
         members = [member_in(case, number) for number in range(1, case["size"] + 1)]
         expect([case["rule"], *page.browser.run(JUDGE, members)], [case["rule"], case["down"], case["fatal"]])
 

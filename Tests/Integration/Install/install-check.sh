@@ -5,16 +5,16 @@
 #     dependency    a package that depends on this one: the examples on the first page of VikClient's documentation,
 #                   `vikdb` by a git URL, and clients/swift-example. It builds everything that it needs.
 #
-#     scripts/install-check.sh [PART]               default: both
-#     VIKDB_PORT=9080 scripts/install-check.sh      uses the six ports from 9080 on
+#     Tests/Integration/Install/install-check.sh [PART]               default: both
+#     VIKDB_PORT=9080 Tests/Integration/Install/install-check.sh      uses the six ports from 9080 on
 set -euo pipefail
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../../.."
 
 readonly part=${1:-both}
 case $part in
     programs | dependency | both) ;;
     *)
-        echo "usage: scripts/install-check.sh [programs|dependency]" >&2
+        echo "usage: Tests/Integration/Install/install-check.sh [programs|dependency]" >&2
         exit 2
         ;;
 esac
@@ -74,7 +74,7 @@ check_programs() {
     stop_cluster
 
     step "the Python client, from a wheel and by a git URL"
-    PATH=$PWD/.build/release:$PATH scripts/python-client-install-check.sh "$repository"
+    PATH=$PWD/.build/release:$PATH Tests/Integration/Install/python-client-install-check.sh "$repository"
 }
 
 # Other packages get version ranges. The shared cache would keep a copy of the temporary repository.

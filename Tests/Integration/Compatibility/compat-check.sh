@@ -1,23 +1,23 @@
 #!/usr/bin/env bash
 # Checks that programs written for an earlier VikClient still compile. The tool also reports declarations with package
-# access, which no other package can use; those are listed in scripts/compat-allowlist.txt.
+# access, which no other package can use; those are listed in Tests/Integration/Compatibility/compat-allowlist.txt.
 #
-#     scripts/compat-check.sh [COMMIT]      default: the last release
+#     Tests/Integration/Compatibility/compat-check.sh [COMMIT]      default: the last release
 set -euo pipefail
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../../.."
 
 readonly swift=${SWIFT:-swift}
-earlier=$(scripts/earlier-build.sh "$@")
+earlier=$(Tests/Integration/Compatibility/earlier-build.sh "$@")
 scripts/swift-build.sh --product vikdb
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
-scripts/client-api.sh "$work/VikClient.json"
+Tests/Integration/Compatibility/client-api.sh "$work/VikClient.json"
 
 tools=$(dirname "$(readlink -f "$(command -v "$swift")")")
 "$tools/swift-api-digester" -diagnose-sdk -input-paths "$earlier/VikClient.json" -input-paths "$work/VikClient.json" \
     -o "$work/report"
 test -s "$work/report"
-if grep -vE '^(/\*.*\*/)?$' "$work/report" | grep -vxFf scripts/compat-allowlist.txt; then
+if grep -vE '^(/\*.*\*/)?$' "$work/report" | grep -vxFf Tests/Integration/Compatibility/compat-allowlist.txt; then
     echo "These changes break programs that use VikClient." >&2
     exit 1
 fi

@@ -1,13 +1,13 @@
 #!/usr/bin/env bash
 # Drills ./vikdb's archives against MinIO and rclone's own servers, behind a proxy that fails and drops requests.
 #
-#     scripts/archive-check.sh              everything, with Debian's rclone and with a newer one
-#     scripts/archive-check.sh --quick      the faults of a bucket, with Debian's rclone, in about a minute
-#     VIKDB=/usr/bin/vikdb scripts/archive-check.sh --quick
+#     Tests/Integration/Archive/archive-check.sh              everything, with Debian's rclone and with a newer one
+#     Tests/Integration/Archive/archive-check.sh --quick      the faults of a bucket, with Debian's rclone, in about a minute
+#     VIKDB=/usr/bin/vikdb Tests/Integration/Archive/archive-check.sh --quick
 #
 # MinIO, its client and the newer rclone are taken from PATH, or else installed from conda-forge.
 set -euo pipefail
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../../.."
 
 readonly tools=$PWD/.build-archive debian_rclone=/usr/bin/rclone
 export PYTHONDONTWRITEBYTECODE=1
@@ -30,13 +30,13 @@ has_minio() {
     command -v minio >/dev/null && [[ $(mc --version 2>/dev/null) == *MinIO* ]]
 }
 
-# Arguments: an rclone, and the files of Tests/Archive to run with it.
+# Arguments: an rclone, and the files of Tests/Integration/Archive to run with it.
 drill() {
     local rclone=$1 file
     shift
     "$rclone" version | sed -n 1p
     for file in "$@"; do
-        VIK_RCLONE=$rclone python3 "Tests/Archive/$file.py" || status=1
+        VIK_RCLONE=$rclone python3 "Tests/Integration/Archive/$file.py" || status=1
     done
 }
 

@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
 # Describes the API of the VikClient that was last built in release mode.
 #
-#     scripts/client-api.sh OUTPUT.json
+#     Tests/Integration/Compatibility/client-api.sh OUTPUT.json
 set -euo pipefail
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../../.."
 
 flags=()
 for map in .build/release/CNIO*.build/module.modulemap .build/checkouts/*/Sources/{CNIO*,_AtomicsShims}/include; do

@@ -11,7 +11,7 @@ import sys
 import tempfile
 from collections.abc import Iterator
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "scripts", "measure"))
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../../scripts/measure"))
 from cluster import ROOT, Cluster, free_port, wait_for  # noqa: E402, F401
 from remotes import clean_environment, remote, s3_remote  # noqa: E402, F401
 
@@ -50,7 +50,7 @@ def rclone_server(protocol: str, user: str, password: str) -> Iterator[int]:
 
 
 def installed(program: str) -> str:
-    return shutil.which(program) or sys.exit(f"{program} is not in PATH; scripts/archive-check.sh installs it")
+    return shutil.which(program) or sys.exit(f"{program} is not in PATH; Tests/Integration/Archive/archive-check.sh installs it")
 
 
 class Minio:

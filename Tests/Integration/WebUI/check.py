@@ -1,13 +1,13 @@
 #!/usr/bin/env python3
 """Tests the page at /ui end to end, in headless Chromium, against three `./vikdb` nodes.
 
-    scripts/ui-check.sh                     runs the checks and writes screenshots to docs/images
-    scripts/ui-check.sh DIRECTORY           writes them to DIRECTORY
-    scripts/ui-check.sh --seconds 300       runs the load for 300 s before the first screenshot
+    Tests/Integration/WebUI/ui-check.sh                     runs the checks and writes screenshots to docs/images
+    Tests/Integration/WebUI/ui-check.sh DIRECTORY           writes them to DIRECTORY
+    Tests/Integration/WebUI/ui-check.sh --seconds 300       runs the load for 300 s before the first screenshot
 
 While you work on the page, any server can serve its files if it forwards all other requests to the first node:
 
-    scripts/ui-check.sh --base http://localhost:21050/ui --port 21010
+    Tests/Integration/WebUI/ui-check.sh --base http://localhost:21050/ui --port 21010
 
 The nodes then use six ports starting at --port; the first is node1's API port.
 """
@@ -33,7 +33,7 @@ from browser import CONTROL, END, ENTER, NO_MODIFIER, TAB, Browser, WebDriverErr
 from helpers import OVERLOAD_OR_ELECTION, expect, get, path, patiently, put
 from load import Load, entries
 
-ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
+ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__)))))
 sys.path.append(f"{ROOT}/scripts/measure")
 from cluster import Cluster, free_port, wait_for  # noqa: E402
 

@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
 # Tests the page at /ui end to end, in headless Chromium, against three ./vikdb nodes.
 #
-#     scripts/ui-check.sh                  writes screenshots to docs/images
-#     scripts/ui-check.sh DIRECTORY        writes them to DIRECTORY; see --help for all options
+#     Tests/Integration/WebUI/ui-check.sh                  writes screenshots to docs/images
+#     Tests/Integration/WebUI/ui-check.sh DIRECTORY        writes them to DIRECTORY; see --help for all options
 set -euo pipefail
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../../.."
 
 if [ ! -x vikdb ]; then
     echo "./vikdb is missing: run make build first" >&2
@@ -18,4 +18,4 @@ for program in chromium chromedriver; do
 done
 # Without this SWIFT_BACKTRACE setting, a crashing node takes seconds to exit.
 export SWIFT_BACKTRACE=enable=no PYTHONDONTWRITEBYTECODE=1
-exec python3 Tests/Page/check.py "$@"
+exec python3 Tests/Integration/WebUI/check.py "$@"

@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
 # Upgrades a cluster of an earlier commit to this build, node by node and under load, and back with -hold-level.
 #
-#     scripts/upgrade-check.sh [COMMIT]      default: the last release
+#     Tests/Integration/Compatibility/upgrade-check.sh [COMMIT]      default: the last release
 set -euo pipefail
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../../.."
 
-earlier=$(scripts/earlier-build.sh "$@")
+earlier=$(Tests/Integration/Compatibility/earlier-build.sh "$@")
 scripts/swift-build.sh --build-tests
 # shellcheck source=scripts/test-environment.sh
 source scripts/test-environment.sh

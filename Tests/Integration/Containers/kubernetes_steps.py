@@ -15,7 +15,7 @@ from runtime import sh, wait_for
 from writer import Writer
 
 HERE = Path(__file__).resolve().parent
-CHECKOUT = HERE.parent.parent
+CHECKOUT = HERE.parents[2]
 MANUAL = (CHECKOUT / "docs/kubernetes.md").read_text()
 STAND_IN = shlex.join([sys.executable, str(HERE / "commands.py")])
 PRELUDE = f"""set -o pipefail

@@ -2,7 +2,7 @@
 
     client-check.py DOCUMENT URL
 
-scripts/api-check.sh generates the client as the package `vikdb_client`, and starts the node.
+Tests/Integration/API/api-check.sh generates the client as the package `vikdb_client`, and starts the node.
 """
 
 # The package exists only while that script runs.

@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
 # Builds the image on base images made here, and follows the manual with it. Needs root, but no container runtime.
 #
-#     scripts/container-check.sh                     everything
-#     scripts/container-check.sh image compose       some of the parts: image, compose, kubernetes, recovery
+#     Tests/Integration/Containers/container-check.sh                     everything
+#     Tests/Integration/Containers/container-check.sh image compose       some of the parts: image, compose, kubernetes, recovery
 #     VIKDB_BINARIES=.build/release scripts/…        packs these programs instead of compiling in the image
 #     BUILD_FLAGS='-v /mirror:/mirror' DEBIAN_MIRROR=http://… scripts/…       for buildah and debootstrap
 set -euo pipefail
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../../.."
 
 if [ "$(id -u)" != 0 ]; then
     echo "This needs root: sudo make container-check" >&2
@@ -81,5 +81,5 @@ builder inspect --type image vikdb >"$work/image.json"
 [ $# -gt 0 ] || set -- image compose kubernetes recovery
 for part in "$@"; do
     # These namespaces have no route out, and take all their processes with them.
-    unshare --net --mount --pid --fork --kill-child --mount-proc python3 Tests/Containers/check.py "$work" "$part"
+    unshare --net --mount --pid --fork --kill-child --mount-proc python3 Tests/Integration/Containers/check.py "$work" "$part"
 done

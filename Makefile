@@ -12,16 +12,16 @@ unexport CDPATH
 
 build:
 	@scripts/prerequisites.sh build
-	scripts/swift-build.sh --product vikdb
-	scripts/swift-build.sh --product vikbench
-	@scripts/link-binaries.sh
+	scripts/build/swift-build.sh --product vikdb
+	scripts/build/swift-build.sh --product vikbench
+	@scripts/build/link-binaries.sh
 
 # Builds `vikdb` alone, which saves a first start most of a minute. VIKDB_PORT=9080 takes the six ports from there on.
 run:
 	@scripts/run-cluster.sh --check
 	@scripts/prerequisites.sh run
-	scripts/swift-build.sh --product vikdb
-	@scripts/link-binaries.sh
+	scripts/build/swift-build.sh --product vikdb
+	@scripts/build/link-binaries.sh
 	@scripts/run-cluster.sh
 
 test:
@@ -31,13 +31,13 @@ test:
 # The edit loop: rebuilds in debug mode, and runs the tests that match. make suite NAME=GatewayRangeTests
 suite:
 	@test -n "$(NAME)" || { echo "Name a suite or a test, as in make suite NAME=GatewayRangeTests" >&2; exit 2; }
-	@scripts/suite.sh '$(NAME)'
+	@scripts/test/suite.sh '$(NAME)'
 
 # Format, layers, references, long lines, scripts and the page's code.
 lint:
 	@scripts/prerequisites.sh build
 	@scripts/prerequisites.sh lint
-	@scripts/lint.sh
+	@scripts/lint/lint.sh
 
 # Whether docs/openapi.yaml and the node agree.
 api-check: build
@@ -67,15 +67,15 @@ ui-check: build
 # Programs for other machines, in ./dist. VIKDB_BINARIES=DIR packs those in DIR instead of building.
 dist:
 	@scripts/prerequisites.sh dist
-	@scripts/dist.sh
+	@scripts/release/dist.sh
 
 deb: dist
 	@scripts/prerequisites.sh deb
-	@scripts/deb.sh
+	@scripts/release/deb.sh
 
 wheel:
 	@scripts/prerequisites.sh wheel
-	@scripts/python-tools.sh .build-wheel pip
+	@scripts/build/python-tools.sh .build-wheel pip
 	.build-wheel/bin/pip wheel --quiet --no-deps --wheel-dir dist clients/python
 
 # Everything that a release offers but the image. With TAG=v1.2.3, it fails unless all of it has that version.
@@ -141,23 +141,23 @@ simulation-check:
 
 # Every check that CI leaves out. Needs root.
 release-check:
-	@scripts/release-check.sh
+	@scripts/release/release-check.sh
 
 # The simulator on fresh seeds: make soak MINUTES=30. SEED=n replays one with its trace.
 MINUTES ?= 30
 soak:
 	@scripts/prerequisites.sh build
-	scripts/swift-build.sh --product VikSoak
+	scripts/build/swift-build.sh --product VikSoak
 	.build/release/VikSoak $(if $(SEED),--replay $(SEED),--minutes $(MINUTES))
 
 coverage:
 	@scripts/prerequisites.sh test
-	@scripts/coverage.sh
+	@scripts/test/coverage.sh
 
 # Thread and address sanitizer.
 sanitize:
 	@scripts/prerequisites.sh test
-	@scripts/sanitize.sh
+	@scripts/test/sanitize.sh
 
 bench: build
 	./vikbench --nodes 3 --ops 100000
@@ -165,10 +165,10 @@ bench: build
 # The API documentation, as a web site.
 docs:
 	@scripts/prerequisites.sh build
-	@scripts/docs.sh
+	@scripts/docs/docs.sh
 
 format:
-	scripts/swift-format.sh --in-place
+	scripts/lint/swift-format.sh --in-place
 
 # Keeps the data of `make run`; remove ./data by hand.
 clean:

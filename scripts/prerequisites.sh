@@ -62,7 +62,7 @@ install_packages() {
         as_root=(sudo)
     fi
     echo "Installing $purpose: $*"
-    "${as_root[@]}" "$(dirname "$0")/install-packages.sh" "$@"
+    "${as_root[@]}" "$(dirname "$0")/build/install-packages.sh" "$@"
 }
 
 packages=()

@@ -14,10 +14,10 @@ if [ ! -x "$binaries/vikdb" ]; then
     exit 1
 fi
 # These versions still run on Python 3.10.
-scripts/python-tools.sh "$tools" h11==0.16.0 pytest==9.2.0 \
+scripts/build/python-tools.sh "$tools" h11==0.16.0 pytest==9.2.0 \
     fastapi==0.162.5 gevent==26.9.0 gunicorn==27.0.1 uvicorn==0.54.0
 
-# shellcheck source=scripts/test-environment.sh
-source scripts/test-environment.sh
+# shellcheck source=scripts/test/test-environment.sh
+source scripts/test/test-environment.sh
 cd "$client"
 PATH=$binaries:$PATH PYTHONPATH=$PWD/src exec "$tools/bin/python" -m pytest --quiet "$@"

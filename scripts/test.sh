@@ -37,7 +37,7 @@ if "$builds"; then
     # `swift test` would rebuild everything with testable imports. The tests need none, because they have `package`
     # access. Without the check of imports, a module could use any other that happens to be built before it. A cached
     # plan would skip that check.
-    scripts/swift-build.sh --scratch-path "$folder" --build-tests --disable-build-manifest-caching \
+    scripts/build/swift-build.sh --scratch-path "$folder" --build-tests --disable-build-manifest-caching \
         --explicit-target-dependency-import-check error "$@"
 elif [ $# != 0 ] || [ ! -x "$program" ]; then
     echo "usage, after make test: scripts/test.sh --no-build [--only REGEX]" >&2
@@ -59,6 +59,6 @@ if "$runs_python"; then
     fi
 fi
 
-# shellcheck source=scripts/test-environment.sh
-source scripts/test-environment.sh
-exec scripts/run-tests.py "$program" "${selection[@]}"
+# shellcheck source=scripts/test/test-environment.sh
+source scripts/test/test-environment.sh
+exec scripts/test/run-tests.py "$program" "${selection[@]}"

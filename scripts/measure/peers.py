@@ -211,7 +211,7 @@ def measure_gets(options):
 
 def measure_storage(options):
     keys = 1_000_000 // options.shorter
-    table = output_of([f"{ROOT}/scripts/compare-storage.sh", str(options.runs), str(keys)], TMPDIR=options.scratch)
+    table = output_of([f"{ROOT}/scripts/measure/compare-storage.sh", str(options.runs), str(keys)], TMPDIR=options.scratch)
     table = re.sub(r"(\d)-(\d)", r"\1 to \2", re.sub(r"\d{4,}", lambda digits: f"{int(digits[0]):,}", table))
     head, *rows = (re.split(r"\s{2,}", line.strip()) for line in table.splitlines())
     print_head(f"Log and engine, one thread, {keys:,} keys", head)
@@ -267,7 +267,7 @@ def parse():
     parser.add_argument("--runs", type=int, default=rounds.MIN_ROUNDS, help="number of rounds; default: %(default)s")
     parser.add_argument("--seconds", type=int, default=4, help="duration of each run over HTTP or gRPC")
     parser.add_argument("--long", action="store_true", help="also measure new keys, which takes minutes")
-    parser.add_argument("--storage", action="store_true", help="also run scripts/compare-storage.sh")
+    parser.add_argument("--storage", action="store_true", help="also run scripts/measure/compare-storage.sh")
     parser.add_argument("--only", nargs="+", choices=PARTS, metavar="PART", help=f"any of {', '.join(PARTS)}")
     parser.add_argument("--compare", type=os.path.abspath, metavar="DIR", help="also measure the build in DIR")
     parser.add_argument("--etcd", metavar="PROGRAM", help="the etcd to measure (default: the one on the PATH)")

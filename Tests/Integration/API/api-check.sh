@@ -20,7 +20,7 @@ if [ ! -x "$program" ]; then
     exit 1
 fi
 
-scripts/python-tools.sh "$tools" schemathesis==4.32.5 openapi-spec-validator==0.9.0 openapi-python-client==0.29.1
+scripts/build/python-tools.sh "$tools" schemathesis==4.32.5 openapi-spec-validator==0.9.0 openapi-python-client==0.29.1
 
 work=$(mktemp -d)
 node=

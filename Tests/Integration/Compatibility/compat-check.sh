@@ -8,7 +8,7 @@ cd "$(dirname "$0")/../../.."
 
 readonly swift=${SWIFT:-swift}
 earlier=$(Tests/Integration/Compatibility/earlier-build.sh "$@")
-scripts/swift-build.sh --product vikdb
+scripts/build/swift-build.sh --product vikdb
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 Tests/Integration/Compatibility/client-api.sh "$work/VikClient.json"

@@ -8,7 +8,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/../../.."
 
-last_release=$(cat scripts/last-release.txt)
+last_release=$(cat scripts/release/last-release.txt)
 if ! commit=$(git rev-parse --quiet --verify "${1:-$last_release}^{commit}"); then
     echo "The commit ${1:-$last_release} is not in this repository; in a shallow clone, run git fetch --unshallow" >&2
     exit 1
@@ -22,7 +22,7 @@ if [ ! -x "$folder/vikdb" ]; then
     # The checks need its behaviour, not its speed, and optimising it would take most of the time.
     sed -i '/^let strict = /s/$/ + [.unsafeFlags(["-Onone", "-Xfrontend", "-gnone"])]/' "$folder/source/Package.swift"
     # A cached build plan could be this checkout's, and the checks would then compare it with itself.
-    scripts/swift-build.sh --product vikdb --package-path "$folder/source" --scratch-path .build \
+    scripts/build/swift-build.sh --product vikdb --package-path "$folder/source" --scratch-path .build \
         --disable-build-manifest-caching >&2
     [ ! -d "$folder/source/Sources/VikClient" ] || Tests/Integration/Compatibility/client-api.sh "$folder/VikClient.json"
     mv .build/release/vikdb "$folder/vikdb"

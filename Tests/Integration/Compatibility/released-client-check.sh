@@ -5,7 +5,7 @@ cd "$(dirname "$0")/../../.."
 
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
-git -c tar.umask=022 archive "$(cat scripts/last-release.txt)" | tar -x -C "$work"
+git -c tar.umask=022 archive "$(cat scripts/release/last-release.txt)" | tar -x -C "$work"
 rm -r "$work/clients/python/src"
 cp -r clients/python/src "$work/clients/python"
 mapfile -t exclusions < <(grep -e '^--' Tests/Integration/Compatibility/released-test-exclusions.txt)

@@ -6,7 +6,7 @@ set -euo pipefail
 cd "$(dirname "$0")/../../.."
 
 earlier=$(Tests/Integration/Compatibility/earlier-build.sh "$@")
-scripts/swift-build.sh --build-tests
-# shellcheck source=scripts/test-environment.sh
-source scripts/test-environment.sh
-VIK_OLD_VIKDB=$earlier/vikdb scripts/run-tests.py .build/release/VikDBPackageTests.xctest --only /UpgradeTests
+scripts/build/swift-build.sh --build-tests
+# shellcheck source=scripts/test/test-environment.sh
+source scripts/test/test-environment.sh
+VIK_OLD_VIKDB=$earlier/vikdb scripts/test/run-tests.py .build/release/VikDBPackageTests.xctest --only /UpgradeTests

@@ -59,7 +59,7 @@ compile() {
     done
     builder run "$(builder from --pull-never compiled)" -- vikdb -version
     container=$(builder from --pull-never build)
-    builder run "${build_flags[@]}" "$container" -- sh -ec 'scripts/prerequisites.sh deb >/dev/null; scripts/deb.sh'
+    builder run "${build_flags[@]}" "$container" -- sh -ec 'scripts/prerequisites.sh deb >/dev/null; scripts/release/deb.sh'
     dist=$(builder mount "$container")/source/dist
     dpkg-deb --field "$dist"/*.deb Depends | grep -E 'libc6 \(>= 2\.(3[89]|4.)\)'
 }

@@ -11,7 +11,7 @@ readonly tools=$PWD/.build-etcd
 export PYTHONDONTWRITEBYTECODE=1
 
 # Debian's Python, because Patroni runs as another user, who may be unable to read one in a home directory.
-PATH=/usr/bin:$PATH scripts/python-tools.sh "$tools" etcd3gw==2.8.0 oslotest==6.2.0 ddt==1.7.2 tooz==9.2.0 \
+PATH=/usr/bin:$PATH scripts/build/python-tools.sh "$tools" etcd3gw==2.8.0 oslotest==6.2.0 ddt==1.7.2 tooz==9.2.0 \
     'patroni[etcd3]==4.1.5' psycopg2-binary==2.9.13
 
 "$tools/bin/python" Tests/Integration/Etcd/clients.py

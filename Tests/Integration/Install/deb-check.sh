@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Tries the package of scripts/deb.sh in a fresh Debian: installs it, runs the node as its service would, upgrades,
+# Tries the package of scripts/release/deb.sh in a fresh Debian: installs it, runs the node as its service would, upgrades,
 # removes and purges. Processes and mounts live in namespaces of their own, which end with the script. Needs root.
 #
 #     Tests/Integration/Install/deb-check.sh

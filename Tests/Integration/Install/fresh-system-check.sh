@@ -29,8 +29,8 @@ fi
 
 readonly root=$2 checkout="/home/tester/my projects/vikdb"
 shift 2
-# shellcheck source=scripts/steps.sh
-source scripts/steps.sh
+# shellcheck source=scripts/test/steps.sh
+source scripts/test/steps.sh
 PATH=$PATH:/usr/sbin
 
 create_system() {

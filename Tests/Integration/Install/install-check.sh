@@ -61,8 +61,8 @@ blocks() {
 check_programs() {
     step "swift package experimental-install"
     (
-        # shellcheck source=scripts/release-settings.sh
-        source scripts/release-settings.sh
+        # shellcheck source=scripts/build/release-settings.sh
+        source scripts/build/release-settings.sh
         XDG_CONFIG_HOME=$work "$swift" package "${release_flags[@]}" experimental-install --product vikdb
     )
     start_cluster "$work/swiftpm/bin/vikdb"
@@ -99,7 +99,7 @@ check_dependency() {
     mkdir -p "$app/Sources/hello"
     blocks "$page" swift 1 1 >"$app/Package.swift"
     cp "$page" "$work/current.md"
-    git show "$(cat scripts/last-release.txt):$page" >"$work/released.md"
+    git show "$(cat scripts/release/last-release.txt):$page" >"$work/released.md"
     for examples in released current; do build_examples "$examples"; done
 
     step "vikdb by a git URL"

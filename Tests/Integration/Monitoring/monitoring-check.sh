@@ -30,7 +30,7 @@ promtool test rules "$monitoring/alerts-test.yaml"
 
 echo "== dashboard"
 # Grafana's own dashboard types.
-scripts/python-tools.sh "$tools" 'grafana-foundation-sdk==1769699998!10.1.0'
+scripts/build/python-tools.sh "$tools" 'grafana-foundation-sdk==1769699998!10.1.0'
 "$tools/bin/python" - "$monitoring/grafana-dashboard.json" <<'END'
 import json
 import sys

@@ -5,7 +5,7 @@ import VikTestSupport
 /// Needs `.virtualNetwork`. The namespaces and their contents are removed on deinitialization.
 final class NetworkNamespaces: Sendable {
     let count: Int
-    /// If this process is killed, `scripts/run-tests.py` finds what is left by this prefix.
+    /// If this process is killed, `scripts/test/run-tests.py` finds what is left by this prefix.
     private let tag = "vk\(getpid())"
     private let subnet = NetworkNamespaces.reservedSubnet
     /// In the block set aside for tests of network devices (RFC 2544).

@@ -3,7 +3,7 @@ import Testing
 import VikTestSupport
 
 extension ProcessTests {
-    /// `scripts/run-tests.py`, with a stand-in for the test program.
+    /// `scripts/test/run-tests.py`, with a stand-in for the test program.
     @Suite(.needs(.python3)) struct TestRunnerTests {
         private static let passed = "echo '✔ Test run with 2 tests in 1 suite passed after 0.001 seconds.'"
         private static let skipped = #"printf '➜ %s skipped: "needs root"\n' 'Suite A' 'Test a()'; "# + passed
@@ -32,7 +32,7 @@ extension ProcessTests {
                 \(script)
                 """, to: program)
             #expect(chmod(program, 0o700) == 0)
-            let runner = Repository.root + "/scripts/run-tests.py"
+            let runner = Repository.root + "/scripts/test/run-tests.py"
             return try Finished("/usr/bin/env", environment + [runner, program] + flags)
         }
 

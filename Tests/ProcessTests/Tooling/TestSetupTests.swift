@@ -37,14 +37,14 @@ extension ProcessTests {
                 """
                 export VIKDB_TOKEN=users-own http_proxy=users-own ALL_PROXY=users-own GIT_DIR=users-own TZ=users-own
                 export VIK_SEED=7
-                source \(scripts)/test-environment.sh
+                source \(scripts)/test/test-environment.sh
                 env | grep -e =users-own -e ^VIK_SEED=
                 """)
             #expect(run.output == "VIK_SEED=7\n")
         }
 
         @Test func temporaryDirectoryWithASpaceIsReportedAndNotUsed() throws {
-            let run = try shell.run("mkdir 'a b'; TMPDIR='a b'; source \(scripts)/test-environment.sh && echo $TMPDIR")
+            let run = try shell.run("mkdir 'a b'; TMPDIR='a b'; source \(scripts)/test/test-environment.sh && echo $TMPDIR")
             #expect(run.errors.contains("cannot use a b"))
             #expect(!run.output.contains("a b"))
         }

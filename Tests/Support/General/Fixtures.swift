@@ -8,7 +8,7 @@ package enum Fixtures {
     /// The folder for files of one format, whether or not it exists.
     package static func folder(_ name: String) -> URL { root.appending(path: name) }
 
-    /// Where `scripts/new-fixture.sh` wants a new fixture written.
+    /// Where `scripts/test/new-fixture.sh` wants a new fixture written.
     package static let newFolder = ProcessInfo.processInfo.environment["VIK_NEW_FIXTURE"].map { URL(filePath: $0) }
 
     /// Names of the folders that begin with `prefix`.

@@ -362,7 +362,7 @@ import VikWire
         for name in folders { try checkFixture(Fixtures.folder(name)) }
     }
 
-    /// `scripts/new-fixture.sh` keeps this archive.
+    /// `scripts/test/new-fixture.sh` keeps this archive.
     @Test func anArchiveInTheCurrentFormatIsRestored() throws {
         try withFilledArchive { harness in
             try withTemporaryDirectory { temporary in

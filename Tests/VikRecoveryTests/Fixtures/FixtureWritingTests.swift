@@ -3,7 +3,7 @@ import Testing
 import VikRecovery
 import VikTestSupport
 
-/// Writes stores in the current formats, and reads them back. `scripts/new-fixture.sh` keeps them as fixtures.
+/// Writes stores in the current formats, and reads them back. `scripts/test/new-fixture.sh` keeps them as fixtures.
 struct FixtureWritingTests {
     @Test func storesInTheCurrentFormatsPassVerification() throws {
         try withTemporaryDirectory { temporary in

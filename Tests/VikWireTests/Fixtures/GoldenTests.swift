@@ -89,7 +89,7 @@ struct GoldenTests {
         #expect(Checksum.crc32(inflated) == 2_817_582_974)
     }
 
-    /// `scripts/new-fixture.sh` keeps the file, with those samples that no fixture has yet.
+    /// `scripts/test/new-fixture.sh` keeps the file, with those samples that no fixture has yet.
     @Test func goldenFileInTheCurrentFormatRoundTrips() throws {
         let known = Fixtures.newFolder == nil ? [] : Set(Self.golden.map(\.name))
         let samples = GoldenSamples.all.filter { !known.contains($0.name) }

@@ -17,7 +17,7 @@ def driver_command(language):
     if language == "python":
         return [sys.executable, Path(__file__).with_name("scenario_driver.py")]
     program = shutil.which("VikScenarioDriver")
-    assert program, "run scripts/swift-build.sh --product VikScenarioDriver first"
+    assert program, "run scripts/build/swift-build.sh --product VikScenarioDriver first"
     return [program]
 
 

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Installs Python packages in a dedicated virtual environment, unless they are already installed.
 #
-#     scripts/python-tools.sh DIRECTORY PACKAGE==VERSION...
+#     scripts/build/python-tools.sh DIRECTORY PACKAGE==VERSION...
 set -euo pipefail
 
 readonly directory=$1

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Prints a program's manual page, generated from its help.
 
-    scripts/manual.py PROGRAM [COMMAND…]
+    scripts/docs/manual.py PROGRAM [COMMAND…]
 
 COMMANDs are subcommands that the program's help does not list. The sections from EXIT STATUS on come from deploy/man.
 The date comes from SOURCE_DATE_EPOCH, so that the page is reproducible.
@@ -47,7 +47,7 @@ def main():
     print_groups(arguments(default))
     if commands:
         print_commands(name, commands)
-    sys.stdout.write((Path(__file__).parent.parent / "deploy" / "man" / f"{name}.roff").read_text())
+    sys.stdout.write((Path(__file__).parent.parent.parent / "deploy" / "man" / f"{name}.roff").read_text())
 
 
 def tool_info(program, *command):

@@ -2,7 +2,7 @@
 # Prints the line coverage of the in-process tests for each folder of Sources/VikDB. Builds in .build-coverage, where
 # `report.txt` has the per-file figures.
 set -euo pipefail
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 
 swift=${SWIFT:-swift}
 readonly build=.build-coverage

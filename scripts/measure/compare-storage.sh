@@ -2,11 +2,11 @@
 # Compares VikDB's log and engine with RocksDB. Runs the same workloads alternately with `vikbench storage` and
 # db_bench, and prints the median and range of operations per second for each, and the ratio of the medians.
 #
-#     scripts/compare-storage.sh [RUNS] [KEYS] [WORKLOAD,…] [CACHE-MIB] [THREADS]
+#     scripts/measure/compare-storage.sh [RUNS] [KEYS] [WORKLOAD,…] [CACHE-MIB] [THREADS]
 #
 # Random reads are capped at a million, regardless of KEYS. Uses about 1.5 KB per key in $TMPDIR or /tmp.
 set -euo pipefail
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 
 runs=${1:-5}
 keys=${2:-1000000}

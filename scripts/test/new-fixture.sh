@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
 # Adds a folder to Tests/Fixtures, written by this build, after a format or the protocol has changed.
 #
-#     scripts/new-fixture.sh store-log1-tables9-manifest1      stores
-#     scripts/new-fixture.sh protocol-9                        the samples in GoldenSamples that no folder has yet
-#     scripts/new-fixture.sh archive-2                         an archive
+#     scripts/test/new-fixture.sh store-log1-tables9-manifest1      stores
+#     scripts/test/new-fixture.sh protocol-9                        the samples in GoldenSamples that no folder has yet
+#     scripts/test/new-fixture.sh archive-2                         an archive
 set -euo pipefail
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 
 readonly name=${1:-}
 case $name in

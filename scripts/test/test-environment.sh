@@ -13,7 +13,7 @@ for variable in $(compgen -e); do
     esac
 done
 export LC_ALL=C.UTF-8 TZ=UTC TERM=xterm SHELL=/bin/sh PATH=$PATH:/usr/sbin:/sbin PYTHONDONTWRITEBYTECODE=1
-export GIT_CONFIG_GLOBAL=/dev/null GIT_CONFIG_NOSYSTEM=1 RCLONE_CONFIG=/dev/null CURL_HOME=$PWD/scripts/runner
+export GIT_CONFIG_GLOBAL=/dev/null GIT_CONFIG_NOSYSTEM=1 RCLONE_CONFIG=/dev/null CURL_HOME=$PWD/scripts/test/runner
 
 # The tests run programs from their directories, and put the paths into commands, LD_PRELOAD and socket addresses.
 is_usable_temporary_directory() {

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Builds dist/vikdb_VERSION_ARCHITECTURE.deb from the tarball that scripts/dist.sh produces.
+# Builds dist/vikdb_VERSION_ARCHITECTURE.deb from the tarball that scripts/release/dist.sh produces.
 set -euo pipefail
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 
 tarball=$(ls dist/vikdb-*-linux-"$(uname -m)".tar.gz)
 version=$(basename "$tarball")

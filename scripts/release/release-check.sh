@@ -1,18 +1,18 @@
 #!/usr/bin/env bash
 # The checks that are too slow for .ci/run. It continues after a failure, since a run takes hours. Needs root.
 #
-#     scripts/release-check.sh [REGEX]    runs only the steps that match, and exits with 1 while others remain
+#     scripts/release/release-check.sh [REGEX]    runs only the steps that match, and exits with 1 while others remain
 #
 # Steps that have passed are left out until the product changes. Delete .build-release to repeat them.
 set -euo pipefail
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 
 if [ "$(id -u)" != 0 ]; then
     echo "The checks of the package and the stalls need root: run make release-check as root." >&2
     exit 1
 fi
-# shellcheck source=scripts/steps.sh
-source scripts/steps.sh
+# shellcheck source=scripts/test/steps.sh
+source scripts/test/steps.sh
 
 if [ -n "$(git status --porcelain)" ]; then
     echo "The results are recorded for committed code, so commit your changes first." >&2
@@ -20,7 +20,8 @@ if [ -n "$(git status --porcelain)" ]; then
 fi
 selection=${1:-.}
 # Correcting a page or one check must not cost the hours of all the others.
-product=(Package.swift Makefile Sources clients deploy compose.yaml scripts/{swift-build,dist,deb}.sh)
+product=(Package.swift Makefile Sources clients deploy compose.yaml scripts/build/swift-build.sh
+    scripts/release/{dist,deb}.sh)
 passed=.build-release/$(git ls-files --stage "${product[@]}" | git hash-object --stdin)
 mkdir -p .build-release
 touch "$passed"

@@ -2,7 +2,7 @@
 # Builds the API documentation as a web site in .build-docs/site: the public API of VikClient, and all types of VikDB
 # and VikWire.
 set -euo pipefail
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 
 swift=${SWIFT:-swift}
 readonly build=$PWD/.build-docs

@@ -2,9 +2,9 @@
 # Runs the in-process tests under the thread sanitizer, then under the address sanitizer. Each has its own build folder,
 # .build-thread or .build-address, which holds the log of the last run.
 #
-#     scripts/sanitize.sh [thread] [address]
+#     scripts/test/sanitize.sh [thread] [address]
 set -euo pipefail
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 
 if [ $# = 0 ]; then set -- thread address; fi
 # Instrumented code is several times slower, so the random tests run fewer seeds unless the caller says otherwise.
@@ -24,7 +24,7 @@ for sanitizer in "$@"; do
     flags=(--sanitize "$sanitizer")
     if [ "$sanitizer" = thread ]; then
         preload=$PWD/$build/mutex.so
-        clang -O2 -shared -fPIC -o "$preload" scripts/sanitize-mutex.c
+        clang -O2 -shared -fPIC -o "$preload" scripts/test/sanitize-mutex.c
         # A continuation's result crosses threads inside Swift's concurrency runtime, which is not instrumented either.
         # Nor is reference counting, which orders a reader's last use of an array before a writer's change in place.
         printf 'race_top:%s\n' withUnsafeThrowingContinuation Scc6resume9returning 9HistogramV7observe \

@@ -2,11 +2,11 @@
 # Packages vikdb and vikbench as dist/vikdb-VERSION-linux-MACHINE.tar.gz, with a checksum. The tarball unpacks into a
 # prefix such as /usr/local. The programs need only glibc, libstdc++ and zlib, which every machine has.
 #
-#     scripts/dist.sh
-#     VIKDB_BINARIES=DIR scripts/dist.sh      packages the programs in DIR without building. Programs from `make build`
+#     scripts/release/dist.sh
+#     VIKDB_BINARIES=DIR scripts/release/dist.sh      packages the programs in DIR without building. Programs from `make build`
 #                                             ship with Swift's libraries, and also need libdeflate and libcrypto
 set -euo pipefail
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 
 readonly swift=${SWIFT:-swift}
 umask 022
@@ -83,8 +83,8 @@ for program in vikdb vikbench; do
     completion zsh >"$prefix/share/zsh/site-functions/_$program"
     completion fish >"$prefix/share/fish/vendor_completions.d/$program.fish"
 done
-scripts/manual.py "$programs/vikdb" >"$prefix/share/man/man1/vikdb.1"
-scripts/manual.py "$programs/vikbench" storage >"$prefix/share/man/man1/vikbench.1"
+scripts/docs/manual.py "$programs/vikdb" >"$prefix/share/man/man1/vikdb.1"
+scripts/docs/manual.py "$programs/vikbench" storage >"$prefix/share/man/man1/vikbench.1"
 cp deploy/service/vikdb.service deploy/service/vikdb-backup.service "$prefix/lib/systemd/system/"
 cp deploy/service/sysusers.conf "$prefix/lib/sysusers.d/vikdb.conf"
 cp -r LICENSE {README,CHANGELOG,SECURITY,proto-spec}.md docs deploy/service/vikdb.conf "$prefix/share/doc/vikdb/"

@@ -31,7 +31,7 @@ SLOW_JOBS = re.compile(
     r"ContinuousBackup|SnapshotCatchUp|Recipe|Membership|SwiftClient|BackupAndRecovery|StorageBenchmark|Lock|Undo"
     r"|Vik(DB|Gateway|Network|Transport)Tests|test_lock|test_scenarios|Deployment|NetworkRoute|SetupMachine"
 )
-PYTHON_TESTS = Path(__file__).resolve().parents[2] / "clients/python/tests"
+PYTHON_TESTS = Path(__file__).resolve().parents[3] / "clients/python/tests"
 
 
 class Kind(enum.IntEnum):

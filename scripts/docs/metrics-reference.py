@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 """Writes docs/metrics.md from the help lines of a node's /metrics.
 
-    scripts/metrics-reference.py [DIR]              DIR holds vikdb; default: .build/release
-    scripts/metrics-reference.py --check [DIR]      writes nothing; prints a diff and exits with 1 if it is outdated
+    scripts/docs/metrics-reference.py [DIR]              DIR holds vikdb; default: .build/release
+    scripts/docs/metrics-reference.py --check [DIR]      writes nothing; prints a diff and exits with 1 if it is outdated
 
 Some metrics exist only in some states, so this starts a node and brings it into all of them at once. It knows that it
 has succeeded when the node reports every name in MetricsText.swift.
@@ -134,7 +134,7 @@ def pages(programs: Path) -> dict[str, list[str]]:
     metrics = sorted(re.findall(r"(?m)^# HELP (\S+) (.*)\n# TYPE \1 (\w+)$", text))
     rows = [[f"`{name}`", kind, labels(name, text), markdown(meaning)] for name, meaning, kind in metrics]
     return {"docs/metrics.md": [
-        "# Metrics", "<!-- Generated from a node's /metrics: run scripts/metrics-reference.py. -->",
+        "# Metrics", "<!-- Generated from a node's /metrics: run scripts/docs/metrics-reference.py. -->",
         *map(paragraph, INTRODUCTION), table(["metric", "type", "labels", "meaning"], rows)]}
 
 

@@ -2,11 +2,11 @@
 # Runs the tests that match a filter of `swift test`, in a debug build. It builds only their targets, and installs only
 # the programs that their files ask for with `.needs`.
 #
-#     scripts/suite.sh NAME      such as GatewayRangeTests, VikWireTests or 'LeaseTests|LeaseIDTests'
+#     scripts/test/suite.sh NAME      such as GatewayRangeTests, VikWireTests or 'LeaseTests|LeaseIDTests'
 set -euo pipefail
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 
-readonly name=${1:?usage: scripts/suite.sh NAME}
+readonly name=${1:?usage: scripts/test/suite.sh NAME}
 readonly swift=${SWIFT:-swift}
 
 # In a list of names, parentheses belong to the names, as the tests print them. For any other regular expression, every
@@ -49,8 +49,8 @@ for product in "${products[@]}"; do
     "$swift" build --build-system native --no-color-diagnostics --product "$product"
 done
 
-# shellcheck source=scripts/test-environment.sh
-source scripts/test-environment.sh
+# shellcheck source=scripts/test/test-environment.sh
+source scripts/test/test-environment.sh
 
 # Swift Testing's exit status if its filter leaves no test.
 readonly no_tests=69

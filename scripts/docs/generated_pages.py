@@ -8,7 +8,7 @@ import textwrap
 from collections.abc import Callable
 from pathlib import Path
 
-ROOT = Path(__file__).resolve().parent.parent
+ROOT = Path(__file__).resolve().parents[2]
 COLUMNS = 120
 FLAG = re.compile(r"(?<![^\s(])(--?[a-z][a-z0-9-]*)")
 

@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 """Writes docs/cli.md and docs/flags.md from the help of vikdb and vikbench.
 
-    scripts/cli-reference.py [DIR]              DIR holds the programs; default: .build/release
-    scripts/cli-reference.py --check [DIR]      writes nothing; prints a diff and exits with 1 if a page is outdated
+    scripts/docs/cli-reference.py [DIR]              DIR holds the programs; default: .build/release
+    scripts/docs/cli-reference.py --check [DIR]      writes nothing; prints a diff and exits with 1 if a page is outdated
 """
 import itertools
 import os
@@ -17,7 +17,7 @@ from typing import NamedTuple
 
 from generated_pages import main, markdown, paragraph, table
 
-NOTICE = "<!-- Generated from the programs' help: run scripts/cli-reference.py. -->"
+NOTICE = "<!-- Generated from the programs' help: run scripts/docs/cli-reference.py. -->"
 # vikbench dispatches to `storage` itself, so its help does not list that command.
 BENCHMARKS = ["vikbench", "vikbench storage"]
 # This command's flags have a page of their own.

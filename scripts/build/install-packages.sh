@@ -2,7 +2,7 @@
 # Installs Debian packages without starting or enabling the servers among them, since the tests start their own.
 # Services that were installed before are left alone. Needs root.
 #
-#     scripts/install-packages.sh PACKAGE...
+#     scripts/build/install-packages.sh PACKAGE...
 set -euo pipefail
 PATH=$PATH:/usr/sbin:/sbin
 

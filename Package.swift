@@ -103,7 +103,7 @@ let package = Package(
         .systemLibrary(name: "CVikDeflate", pkgConfig: "libdeflate", providers: [.apt(["libdeflate-dev"])]),
         .systemLibrary(name: "CVikOpenSSL", pkgConfig: "libcrypto", providers: [.apt(["libssl-dev"])]),
         .systemLibrary(name: "CVikLinux"),
-        .target(name: "CVikDocuments", exclude: ["ui"]),
+        .target(name: "CVikDocuments"),
         .target(name: "VikWire", dependencies: ["CVikZlib", "CVikDeflate", nioCore], swiftSettings: strict),
 
         // The node, from the bottom up. docs/architecture.md says what each layer does.

@@ -6,127 +6,127 @@ static const unsigned char openapi_yaml[] = {
 #embed "../../docs/openapi.yaml"
 };
 static const unsigned char access_js[] = {
-#embed "ui/access.js"
+#embed "../../clients/web/access.js"
 };
 static const unsigned char address_js[] = {
-#embed "ui/address.js"
+#embed "../../clients/web/address.js"
 };
 static const unsigned char api_js[] = {
-#embed "ui/api.js"
+#embed "../../clients/web/api.js"
 };
 static const unsigned char app_js[] = {
-#embed "ui/app.js"
+#embed "../../clients/web/app.js"
 };
 static const unsigned char bytes_js[] = {
-#embed "ui/bytes.js"
+#embed "../../clients/web/bytes.js"
 };
 static const unsigned char changes_js[] = {
-#embed "ui/changes.js"
+#embed "../../clients/web/changes.js"
 };
 static const unsigned char chart_js[] = {
-#embed "ui/chart.js"
+#embed "../../clients/web/chart.js"
 };
 static const unsigned char cluster_js[] = {
-#embed "ui/cluster.js"
+#embed "../../clients/web/cluster.js"
 };
 static const unsigned char condition_js[] = {
-#embed "ui/condition.js"
+#embed "../../clients/web/condition.js"
 };
 static const unsigned char curves_js[] = {
-#embed "ui/curves.js"
+#embed "../../clients/web/curves.js"
 };
 static const unsigned char diagnosis_js[] = {
-#embed "ui/diagnosis.js"
+#embed "../../clients/web/diagnosis.js"
 };
 static const unsigned char diff_js[] = {
-#embed "ui/diff.js"
+#embed "../../clients/web/diff.js"
 };
 static const unsigned char dom_js[] = {
-#embed "ui/dom.js"
+#embed "../../clients/web/dom.js"
 };
 static const unsigned char editor_js[] = {
-#embed "ui/editor.js"
+#embed "../../clients/web/editor.js"
 };
 static const unsigned char edits_js[] = {
-#embed "ui/edits.js"
+#embed "../../clients/web/edits.js"
 };
 static const unsigned char expiry_js[] = {
-#embed "ui/expiry.js"
+#embed "../../clients/web/expiry.js"
 };
 static const unsigned char folder_js[] = {
-#embed "ui/folder.js"
+#embed "../../clients/web/folder.js"
 };
 static const unsigned char formats_js[] = {
-#embed "ui/formats.js"
+#embed "../../clients/web/formats.js"
 };
 static const unsigned char history_dialog_js[] = {
-#embed "ui/history-dialog.js"
+#embed "../../clients/web/history-dialog.js"
 };
 static const unsigned char icon_svg[] = {
-#embed "ui/icon.svg"
+#embed "../../clients/web/icon.svg"
 };
 static const unsigned char index_html[] = {
-#embed "ui/index.html"
+#embed "../../clients/web/index.html"
 };
 static const unsigned char keys_js[] = {
-#embed "ui/keys.js"
+#embed "../../clients/web/keys.js"
 };
 static const unsigned char latest_changes_js[] = {
-#embed "ui/latest-changes.js"
+#embed "../../clients/web/latest-changes.js"
 };
 static const unsigned char layout_js[] = {
-#embed "ui/layout.js"
+#embed "../../clients/web/layout.js"
 };
 static const unsigned char lease_row_js[] = {
-#embed "ui/lease-row.js"
+#embed "../../clients/web/lease-row.js"
 };
 static const unsigned char leases_js[] = {
-#embed "ui/leases.js"
+#embed "../../clients/web/leases.js"
 };
 static const unsigned char links_js[] = {
-#embed "ui/links.js"
+#embed "../../clients/web/links.js"
 };
 static const unsigned char lock_queue_js[] = {
-#embed "ui/lock-queue.js"
+#embed "../../clients/web/lock-queue.js"
 };
 static const unsigned char metrics_js[] = {
-#embed "ui/metrics.js"
+#embed "../../clients/web/metrics.js"
 };
 static const unsigned char operations_js[] = {
-#embed "ui/operations.js"
+#embed "../../clients/web/operations.js"
 };
 static const unsigned char picture_js[] = {
-#embed "ui/picture.js"
+#embed "../../clients/web/picture.js"
 };
 static const unsigned char point_js[] = {
-#embed "ui/point.js"
+#embed "../../clients/web/point.js"
 };
 static const unsigned char poller_js[] = {
-#embed "ui/poller.js"
+#embed "../../clients/web/poller.js"
 };
 static const unsigned char reads_js[] = {
-#embed "ui/reads.js"
+#embed "../../clients/web/reads.js"
 };
 static const unsigned char rows_js[] = {
-#embed "ui/rows.js"
+#embed "../../clients/web/rows.js"
 };
 static const unsigned char style_css[] = {
-#embed "ui/style.css"
+#embed "../../clients/web/style.css"
 };
 static const unsigned char undo_js[] = {
-#embed "ui/undo.js"
+#embed "../../clients/web/undo.js"
 };
 static const unsigned char undo_writer_js[] = {
-#embed "ui/undo-writer.js"
+#embed "../../clients/web/undo-writer.js"
 };
 static const unsigned char versions_js[] = {
-#embed "ui/versions.js"
+#embed "../../clients/web/versions.js"
 };
 static const unsigned char watch_js[] = {
-#embed "ui/watch.js"
+#embed "../../clients/web/watch.js"
 };
 static const unsigned char words_js[] = {
-#embed "ui/words.js"
+#embed "../../clients/web/words.js"
 };
 
 #define DOCUMENT(name, type, file) {name, type, file, sizeof file}

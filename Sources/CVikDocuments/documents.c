@@ -1,180 +1,139 @@
 #include "CVikDocuments.h"
 
+// SwiftPM's own way to embed files, `.embedInCode`, is far too slow to compile.
 #pragma clang diagnostic ignored "-Wc23-extensions"
 
-static const unsigned char openapi_yaml[] = {
-#embed "../../docs/openapi.yaml"
-};
-static const unsigned char access_js[] = {
-#embed "../../clients/web/access.js"
-};
-static const unsigned char address_js[] = {
-#embed "../../clients/web/address.js"
-};
-static const unsigned char api_js[] = {
-#embed "../../clients/web/api.js"
-};
-static const unsigned char app_js[] = {
-#embed "../../clients/web/app.js"
-};
-static const unsigned char bytes_js[] = {
-#embed "../../clients/web/bytes.js"
-};
-static const unsigned char changes_js[] = {
-#embed "../../clients/web/changes.js"
-};
-static const unsigned char chart_js[] = {
-#embed "../../clients/web/chart.js"
-};
-static const unsigned char cluster_js[] = {
-#embed "../../clients/web/cluster.js"
-};
-static const unsigned char condition_js[] = {
-#embed "../../clients/web/condition.js"
-};
-static const unsigned char curves_js[] = {
-#embed "../../clients/web/curves.js"
-};
-static const unsigned char diagnosis_js[] = {
-#embed "../../clients/web/diagnosis.js"
-};
-static const unsigned char diff_js[] = {
-#embed "../../clients/web/diff.js"
-};
-static const unsigned char dom_js[] = {
-#embed "../../clients/web/dom.js"
-};
-static const unsigned char editor_js[] = {
-#embed "../../clients/web/editor.js"
-};
-static const unsigned char edits_js[] = {
-#embed "../../clients/web/edits.js"
-};
-static const unsigned char expiry_js[] = {
-#embed "../../clients/web/expiry.js"
-};
-static const unsigned char folder_js[] = {
-#embed "../../clients/web/folder.js"
-};
-static const unsigned char formats_js[] = {
-#embed "../../clients/web/formats.js"
-};
-static const unsigned char history_dialog_js[] = {
-#embed "../../clients/web/history-dialog.js"
-};
-static const unsigned char icon_svg[] = {
-#embed "../../clients/web/icon.svg"
-};
-static const unsigned char index_html[] = {
-#embed "../../clients/web/index.html"
-};
-static const unsigned char keys_js[] = {
-#embed "../../clients/web/keys.js"
-};
-static const unsigned char latest_changes_js[] = {
-#embed "../../clients/web/latest-changes.js"
-};
-static const unsigned char layout_js[] = {
-#embed "../../clients/web/layout.js"
-};
-static const unsigned char lease_row_js[] = {
-#embed "../../clients/web/lease-row.js"
-};
-static const unsigned char leases_js[] = {
-#embed "../../clients/web/leases.js"
-};
-static const unsigned char links_js[] = {
-#embed "../../clients/web/links.js"
-};
-static const unsigned char lock_queue_js[] = {
-#embed "../../clients/web/lock-queue.js"
-};
-static const unsigned char metrics_js[] = {
-#embed "../../clients/web/metrics.js"
-};
-static const unsigned char operations_js[] = {
-#embed "../../clients/web/operations.js"
-};
-static const unsigned char picture_js[] = {
-#embed "../../clients/web/picture.js"
-};
-static const unsigned char point_js[] = {
-#embed "../../clients/web/point.js"
-};
-static const unsigned char poller_js[] = {
-#embed "../../clients/web/poller.js"
-};
-static const unsigned char reads_js[] = {
-#embed "../../clients/web/reads.js"
-};
-static const unsigned char rows_js[] = {
-#embed "../../clients/web/rows.js"
-};
-static const unsigned char style_css[] = {
-#embed "../../clients/web/style.css"
-};
-static const unsigned char undo_js[] = {
-#embed "../../clients/web/undo.js"
-};
-static const unsigned char undo_writer_js[] = {
-#embed "../../clients/web/undo-writer.js"
-};
-static const unsigned char versions_js[] = {
-#embed "../../clients/web/versions.js"
-};
-static const unsigned char watch_js[] = {
-#embed "../../clients/web/watch.js"
-};
-static const unsigned char words_js[] = {
-#embed "../../clients/web/words.js"
-};
-
-#define DOCUMENT(name, type, file) {name, type, file, sizeof file}
 #define SCRIPT "text/javascript; charset=utf-8"
 
+typedef const unsigned char text[];
+
 static const vik_document documents[] = {
-    DOCUMENT("openapi.yaml", "application/yaml", openapi_yaml),
-    DOCUMENT("access.js", SCRIPT, access_js),
-    DOCUMENT("address.js", SCRIPT, address_js),
-    DOCUMENT("api.js", SCRIPT, api_js),
-    DOCUMENT("app.js", SCRIPT, app_js),
-    DOCUMENT("bytes.js", SCRIPT, bytes_js),
-    DOCUMENT("changes.js", SCRIPT, changes_js),
-    DOCUMENT("chart.js", SCRIPT, chart_js),
-    DOCUMENT("cluster.js", SCRIPT, cluster_js),
-    DOCUMENT("condition.js", SCRIPT, condition_js),
-    DOCUMENT("curves.js", SCRIPT, curves_js),
-    DOCUMENT("diagnosis.js", SCRIPT, diagnosis_js),
-    DOCUMENT("diff.js", SCRIPT, diff_js),
-    DOCUMENT("dom.js", SCRIPT, dom_js),
-    DOCUMENT("editor.js", SCRIPT, editor_js),
-    DOCUMENT("edits.js", SCRIPT, edits_js),
-    DOCUMENT("expiry.js", SCRIPT, expiry_js),
-    DOCUMENT("folder.js", SCRIPT, folder_js),
-    DOCUMENT("formats.js", SCRIPT, formats_js),
-    DOCUMENT("history-dialog.js", SCRIPT, history_dialog_js),
-    DOCUMENT("icon.svg", "image/svg+xml", icon_svg),
-    DOCUMENT("index.html", "text/html; charset=utf-8", index_html),
-    DOCUMENT("keys.js", SCRIPT, keys_js),
-    DOCUMENT("latest-changes.js", SCRIPT, latest_changes_js),
-    DOCUMENT("layout.js", SCRIPT, layout_js),
-    DOCUMENT("lease-row.js", SCRIPT, lease_row_js),
-    DOCUMENT("leases.js", SCRIPT, leases_js),
-    DOCUMENT("links.js", SCRIPT, links_js),
-    DOCUMENT("lock-queue.js", SCRIPT, lock_queue_js),
-    DOCUMENT("metrics.js", SCRIPT, metrics_js),
-    DOCUMENT("operations.js", SCRIPT, operations_js),
-    DOCUMENT("picture.js", SCRIPT, picture_js),
-    DOCUMENT("point.js", SCRIPT, point_js),
-    DOCUMENT("poller.js", SCRIPT, poller_js),
-    DOCUMENT("reads.js", SCRIPT, reads_js),
-    DOCUMENT("rows.js", SCRIPT, rows_js),
-    DOCUMENT("style.css", "text/css; charset=utf-8", style_css),
-    DOCUMENT("undo.js", SCRIPT, undo_js),
-    DOCUMENT("undo-writer.js", SCRIPT, undo_writer_js),
-    DOCUMENT("versions.js", SCRIPT, versions_js),
-    DOCUMENT("watch.js", SCRIPT, watch_js),
-    DOCUMENT("words.js", SCRIPT, words_js),
+    {"openapi.yaml", "application/yaml", (text){
+#embed "../../docs/openapi.yaml" suffix(, 0)
+    }},
+    {"access.js", SCRIPT, (text){
+#embed "../../clients/web/access.js" suffix(, 0)
+    }},
+    {"address.js", SCRIPT, (text){
+#embed "../../clients/web/address.js" suffix(, 0)
+    }},
+    {"api.js", SCRIPT, (text){
+#embed "../../clients/web/api.js" suffix(, 0)
+    }},
+    {"app.js", SCRIPT, (text){
+#embed "../../clients/web/app.js" suffix(, 0)
+    }},
+    {"bytes.js", SCRIPT, (text){
+#embed "../../clients/web/bytes.js" suffix(, 0)
+    }},
+    {"changes.js", SCRIPT, (text){
+#embed "../../clients/web/changes.js" suffix(, 0)
+    }},
+    {"chart.js", SCRIPT, (text){
+#embed "../../clients/web/chart.js" suffix(, 0)
+    }},
+    {"cluster.js", SCRIPT, (text){
+#embed "../../clients/web/cluster.js" suffix(, 0)
+    }},
+    {"condition.js", SCRIPT, (text){
+#embed "../../clients/web/condition.js" suffix(, 0)
+    }},
+    {"curves.js", SCRIPT, (text){
+#embed "../../clients/web/curves.js" suffix(, 0)
+    }},
+    {"diagnosis.js", SCRIPT, (text){
+#embed "../../clients/web/diagnosis.js" suffix(, 0)
+    }},
+    {"diff.js", SCRIPT, (text){
+#embed "../../clients/web/diff.js" suffix(, 0)
+    }},
+    {"dom.js", SCRIPT, (text){
+#embed "../../clients/web/dom.js" suffix(, 0)
+    }},
+    {"editor.js", SCRIPT, (text){
+#embed "../../clients/web/editor.js" suffix(, 0)
+    }},
+    {"edits.js", SCRIPT, (text){
+#embed "../../clients/web/edits.js" suffix(, 0)
+    }},
+    {"expiry.js", SCRIPT, (text){
+#embed "../../clients/web/expiry.js" suffix(, 0)
+    }},
+    {"folder.js", SCRIPT, (text){
+#embed "../../clients/web/folder.js" suffix(, 0)
+    }},
+    {"formats.js", SCRIPT, (text){
+#embed "../../clients/web/formats.js" suffix(, 0)
+    }},
+    {"history-dialog.js", SCRIPT, (text){
+#embed "../../clients/web/history-dialog.js" suffix(, 0)
+    }},
+    {"icon.svg", "image/svg+xml", (text){
+#embed "../../clients/web/icon.svg" suffix(, 0)
+    }},
+    {"index.html", "text/html; charset=utf-8", (text){
+#embed "../../clients/web/index.html" suffix(, 0)
+    }},
+    {"keys.js", SCRIPT, (text){
+#embed "../../clients/web/keys.js" suffix(, 0)
+    }},
+    {"latest-changes.js", SCRIPT, (text){
+#embed "../../clients/web/latest-changes.js" suffix(, 0)
+    }},
+    {"layout.js", SCRIPT, (text){
+#embed "../../clients/web/layout.js" suffix(, 0)
+    }},
+    {"lease-row.js", SCRIPT, (text){
+#embed "../../clients/web/lease-row.js" suffix(, 0)
+    }},
+    {"leases.js", SCRIPT, (text){
+#embed "../../clients/web/leases.js" suffix(, 0)
+    }},
+    {"links.js", SCRIPT, (text){
+#embed "../../clients/web/links.js" suffix(, 0)
+    }},
+    {"lock-queue.js", SCRIPT, (text){
+#embed "../../clients/web/lock-queue.js" suffix(, 0)
+    }},
+    {"metrics.js", SCRIPT, (text){
+#embed "../../clients/web/metrics.js" suffix(, 0)
+    }},
+    {"operations.js", SCRIPT, (text){
+#embed "../../clients/web/operations.js" suffix(, 0)
+    }},
+    {"picture.js", SCRIPT, (text){
+#embed "../../clients/web/picture.js" suffix(, 0)
+    }},
+    {"point.js", SCRIPT, (text){
+#embed "../../clients/web/point.js" suffix(, 0)
+    }},
+    {"poller.js", SCRIPT, (text){
+#embed "../../clients/web/poller.js" suffix(, 0)
+    }},
+    {"reads.js", SCRIPT, (text){
+#embed "../../clients/web/reads.js" suffix(, 0)
+    }},
+    {"rows.js", SCRIPT, (text){
+#embed "../../clients/web/rows.js" suffix(, 0)
+    }},
+    {"style.css", "text/css; charset=utf-8", (text){
+#embed "../../clients/web/style.css" suffix(, 0)
+    }},
+    {"undo.js", SCRIPT, (text){
+#embed "../../clients/web/undo.js" suffix(, 0)
+    }},
+    {"undo-writer.js", SCRIPT, (text){
+#embed "../../clients/web/undo-writer.js" suffix(, 0)
+    }},
+    {"versions.js", SCRIPT, (text){
+#embed "../../clients/web/versions.js" suffix(, 0)
+    }},
+    {"watch.js", SCRIPT, (text){
+#embed "../../clients/web/watch.js" suffix(, 0)
+    }},
+    {"words.js", SCRIPT, (text){
+#embed "../../clients/web/words.js" suffix(, 0)
+    }},
     {0},
 };
 

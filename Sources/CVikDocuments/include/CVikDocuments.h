@@ -1,15 +1,13 @@
 #pragma once
 
-#include <stddef.h>
-
 /// A file that is part of the program.
 typedef struct {
     /// As a client names it: `openapi.yaml`, or what follows `/ui/`.
     const char *name;
     /// Its media type.
     const char *type;
-    const void *bytes;
-    size_t length;
+    /// Its content, which ends with a zero byte that is not part of it.
+    const unsigned char *text;
 } vik_document;
 
 /// All of them; the last has no name.

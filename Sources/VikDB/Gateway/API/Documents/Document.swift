@@ -1,4 +1,5 @@
 import CVikDocuments
+import Glibc
 
 /// A file embedded in the program: the API description or one of the web page's assets.
 package struct Document: Equatable, Sendable {
@@ -8,7 +9,7 @@ package struct Document: Equatable, Sendable {
     private let position: Int
 
     private var file: vik_document { vik_documents()[position] }
-    var bytes: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: file.bytes, count: file.length) }
+    var bytes: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: file.text, count: strlen(file.text)) }
     var mediaType: String { String(cString: file.type) }
     /// The path that clients ask for.
     var path: String {

@@ -2,7 +2,7 @@
 """Writes docs/cli.md and docs/flags.md from the help of vikdb and vikbench.
 
     scripts/docs/cli-reference.py [DIR]              DIR holds the programs; default: .build/release
-    scripts/docs/cli-reference.py --check [DIR]      writes nothing; prints a diff and exits with 1 if a page is outdated
+    scripts/docs/cli-reference.py --check [DIR]      only prints a diff, and exits with 1 if a page is outdated
 """
 import itertools
 import os

@@ -2,7 +2,7 @@
 """Writes docs/metrics.md from the help lines of a node's /metrics.
 
     scripts/docs/metrics-reference.py [DIR]              DIR holds vikdb; default: .build/release
-    scripts/docs/metrics-reference.py --check [DIR]      writes nothing; prints a diff and exits with 1 if it is outdated
+    scripts/docs/metrics-reference.py --check [DIR]      only prints a diff, and exits with 1 if it is outdated
 
 Some metrics exist only in some states, so this starts a node and brings it into all of them at once. It knows that it
 has succeeded when the node reports every name in MetricsText.swift.

@@ -2,7 +2,7 @@
 # Drills ./vikdb's archives against MinIO and rclone's own servers, behind a proxy that fails and drops requests.
 #
 #     Tests/Integration/Archive/archive-check.sh              everything, with Debian's rclone and with a newer one
-#     Tests/Integration/Archive/archive-check.sh --quick      the faults of a bucket, with Debian's rclone, in about a minute
+#     Tests/Integration/Archive/archive-check.sh --quick      the faults of a bucket, with Debian's rclone, in a minute
 #     VIKDB=/usr/bin/vikdb Tests/Integration/Archive/archive-check.sh --quick
 #
 # MinIO, its client and the newer rclone are taken from PATH, or else installed from conda-forge.

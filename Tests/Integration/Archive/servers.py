@@ -50,7 +50,7 @@ def rclone_server(protocol: str, user: str, password: str) -> Iterator[int]:
 
 
 def installed(program: str) -> str:
-    return shutil.which(program) or sys.exit(f"{program} is not in PATH; Tests/Integration/Archive/archive-check.sh installs it")
+    return shutil.which(program) or sys.exit(f"{program} is not in PATH; make archive-check installs it")
 
 
 class Minio:

@@ -24,7 +24,8 @@ if [ ! -x "$folder/vikdb" ]; then
     # A cached build plan could be this checkout's, and the checks would then compare it with itself.
     scripts/build/swift-build.sh --product vikdb --package-path "$folder/source" --scratch-path .build \
         --disable-build-manifest-caching >&2
-    [ ! -d "$folder/source/Sources/VikClient" ] || Tests/Integration/Compatibility/client-api.sh "$folder/VikClient.json"
+    [ ! -d "$folder/source/Sources/VikClient" ] ||
+        Tests/Integration/Compatibility/client-api.sh "$folder/VikClient.json"
     mv .build/release/vikdb "$folder/vikdb"
     rm -rf "$folder/source"
 fi

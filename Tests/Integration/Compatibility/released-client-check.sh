@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs the Python tests of the last release against this client, without those in Tests/Integration/Compatibility/released-test-exclusions.txt.
+# Runs the Python tests of the last release against this client, without those in released-test-exclusions.txt.
 set -euo pipefail
 cd "$(dirname "$0")/../../.."
 

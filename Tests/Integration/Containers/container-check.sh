@@ -2,7 +2,7 @@
 # Builds the image on base images made here, and follows the manual with it. Needs root, but no container runtime.
 #
 #     Tests/Integration/Containers/container-check.sh                     everything
-#     Tests/Integration/Containers/container-check.sh image compose       some of the parts: image, compose, kubernetes, recovery
+#     Tests/Integration/Containers/container-check.sh image compose       some of: image, compose, kubernetes, recovery
 #     VIKDB_BINARIES=.build/release scripts/…        packs these programs instead of compiling in the image
 #     BUILD_FLAGS='-v /mirror:/mirror' DEBIAN_MIRROR=http://… scripts/…       for buildah and debootstrap
 set -euo pipefail
@@ -59,7 +59,8 @@ compile() {
     done
     builder run "$(builder from --pull-never compiled)" -- vikdb -version
     container=$(builder from --pull-never build)
-    builder run "${build_flags[@]}" "$container" -- sh -ec 'scripts/prerequisites.sh deb >/dev/null; scripts/release/deb.sh'
+    builder run "${build_flags[@]}" "$container" -- \
+        sh -ec 'scripts/prerequisites.sh deb >/dev/null; scripts/release/deb.sh'
     dist=$(builder mount "$container")/source/dist
     dpkg-deb --field "$dist"/*.deb Depends | grep -E 'libc6 \(>= 2\.(3[89]|4.)\)'
 }
@@ -81,5 +82,6 @@ builder inspect --type image vikdb >"$work/image.json"
 [ $# -gt 0 ] || set -- image compose kubernetes recovery
 for part in "$@"; do
     # These namespaces have no route out, and take all their processes with them.
-    unshare --net --mount --pid --fork --kill-child --mount-proc python3 Tests/Integration/Containers/check.py "$work" "$part"
+    unshare --net --mount --pid --fork --kill-child --mount-proc \
+        python3 Tests/Integration/Containers/check.py "$work" "$part"
 done

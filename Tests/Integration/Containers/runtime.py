@@ -28,7 +28,7 @@ def wait_for(what, condition, seconds=180):
 
 
 def create_network():
-    assert os.getpid() == 1, "this must run in namespaces of its own: use Tests/Integration/Containers/container-check.sh"
+    assert os.getpid() == 1, "this must run in namespaces of its own: use make container-check"
     sh(f"""mount -t tmpfs tmpfs /run
         ip link set lo up
         ip link add containers address 02:77:00:00:00:01 up type bridge

@@ -1,8 +1,9 @@
 #!/usr/bin/env bash
 # Installs clients/python into fresh virtual environments, from a wheel and from a git URL. In each it runs the first
-# and the last example of its README, against nodes of the `vikdb` on PATH. Part of Tests/Integration/Install/install-check.sh.
+# and the last example of its README, against nodes of the `vikdb` on PATH. Part of install-check.sh.
 #
-#     Tests/Integration/Install/python-client-install-check.sh REPOSITORY      the absolute path of a git repository of VikDB
+#     Tests/Integration/Install/python-client-install-check.sh REPOSITORY
+#         REPOSITORY is the absolute path of a git repository of VikDB
 set -euo pipefail
 
 readonly repository=${1:?usage: Tests/Integration/Install/python-client-install-check.sh REPOSITORY}

@@ -52,6 +52,8 @@ while read -r file; do
 done < <(list_files)
 
 status=0
+scripts/lint/path-check.py || status=1
+
 shellcheck --format gcc "${shell[@]}" || status=1
 
 "$tools/bin/ruff" check --quiet --no-cache --output-format concise --line-length 120 --select E,F,W,B \

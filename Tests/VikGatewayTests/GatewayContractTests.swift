@@ -72,6 +72,21 @@ import VikWire
         }
     }
 
+    /// The files are listed by hand in `documents.c`.
+    @Test func everyFileOfTheWebPageIsServedUnchanged() async throws {
+        let folder = URL(filePath: #filePath).deletingLastPathComponent().appending(path: "../../clients/web")
+        let names = try FileManager.default.contentsOfDirectory(atPath: folder.path).filter { !$0.hasPrefix(".") }
+        try #require(names.contains("index.html"))
+        try await GatewayHarness.run { gateway in
+            let client = gateway.client()
+            for name in names {
+                let response = client.request("GET", name == "index.html" ? "/ui" : "/ui/\(name)")
+                let isSame = try response?.text == String(contentsOf: folder.appending(path: name), encoding: .utf8)
+                #expect(isSame, "\(name)")
+            }
+        }
+    }
+
     @Test func webPageAndItsFilesAreServedWithSecurityHeaders() async throws {
         try await GatewayHarness.run { gateway in
             let client = gateway.client()

@@ -158,7 +158,8 @@ let package = Package(
             dependencies: layers + ["VikStorageTestSupport", "VikServiceTestSupport", nioCore, nioEmbedded, logging],
             path: "Tests/Support/Simulator", swiftSettings: strict),
         .executableTarget(
-            name: "VikSoak", dependencies: ["VikSimulator", arguments], path: "Tests/Tools/VikSoak", swiftSettings: strict),
+            name: "VikSoak", dependencies: ["VikSimulator", arguments], path: "Tests/Tools/VikSoak",
+            swiftSettings: strict),
         .executableTarget(
             name: "VikScenarioDriver", dependencies: ["VikClient"], path: "Tests/Tools/VikScenarioDriver",
             swiftSettings: strict),

@@ -238,7 +238,8 @@ extension ProcessTests {
             var testDescription: String { name }
 
             static let all: [Case] = {
-                let url = URL(filePath: #filePath).deletingLastPathComponent().appending(path: "../../Fixtures/Undo/cases.json")
+                let url = URL(filePath: #filePath).deletingLastPathComponent().appending(
+                    path: "../../Fixtures/Undo/cases.json")
                 return try! JSONDecoder().decode([Case].self, from: Data(contentsOf: url))
             }()
         }

@@ -44,7 +44,8 @@ extension ProcessTests {
         }
 
         @Test func temporaryDirectoryWithASpaceIsReportedAndNotUsed() throws {
-            let run = try shell.run("mkdir 'a b'; TMPDIR='a b'; source \(scripts)/test/test-environment.sh && echo $TMPDIR")
+            let run = try shell.run(
+                "mkdir 'a b'; TMPDIR='a b'; source \(scripts)/test/test-environment.sh && echo $TMPDIR")
             #expect(run.errors.contains("cannot use a b"))
             #expect(!run.output.contains("a b"))
         }

@@ -135,7 +135,7 @@ def shared_flag_names(page: Help, connection: list[Entry], others: list[Entry]) 
     has_connection = all(entry in page.arguments for entry in connection)
     listed = others if has_connection else connection + others
     names = [f"`{spelling(entry).split()[0]}`" for entry in page.arguments if entry in listed]
-    return ["connection", *names] if has_connection else names
+    return ["the connection flags", *names] if has_connection else names
 
 
 def section(page: Help, connection: list[Entry], others: list[Entry]) -> list[str]:
@@ -147,7 +147,7 @@ def section(page: Help, connection: list[Entry], others: list[Entry]) -> list[st
     if own := [entry for entry in page.arguments if entry not in connection + others]:
         blocks.append(argument_table(own))
     if names := shared_flag_names(page, connection, others):
-        blocks.append(paragraph(f"[Common flags](#common-flags): {', '.join(names)}."))
+        blocks.append(paragraph(f"It takes these [common flags](#common-flags): {', '.join(names)}."))
     return blocks
 
 
@@ -166,8 +166,8 @@ def commands_page(vikdb: list[Help], benchmarks: list[Help]) -> list[str]:
     blocks = [
         "# Commands", NOTICE, index(vikdb[0].groups | {"benchmarks": BENCHMARKS}),
         *section(vikdb[0], connection, others), "### Common flags",
-        "Each command lists those that it takes. These are the *connection* flags:", argument_table(connection),
-        "The others are:", argument_table(others)]
+        "Many commands share these flags. The *connection flags* say how to reach the cluster:",
+        argument_table(connection), "The other common flags are:", argument_table(others)]
     for page in vikdb[1:] + benchmarks:
         blocks += section(page, connection, others)
     return blocks

@@ -34,8 +34,8 @@ struct ClusterCommand: ParsableCommand {
 
             A failed operation is retried until --timeout, and its latency includes all attempts. Clients move to \
             another node if theirs has not responded for 2.5 s. The benchmark stops if nothing succeeds within \
-            --timeout, or at a lasting error such as a full disk. It then reports the runs so far as not verified. So \
-            it does after Ctrl-C, although the first Ctrl-C still lets it read the keys back.
+            --timeout, or at a lasting error such as a full disk. It then reports the runs so far as not verified. \
+            Ctrl-C stops the load too, and a second Ctrl-C also stops the reading back of the keys.
 
             With --reads, each client also reads keys that it has written, at the node that takes the puts. Half of \
             those gets read its latest key. Figures per commit then include the cost of the gets.
@@ -70,9 +70,9 @@ struct ClusterCommand: ParsableCommand {
             moment and then restarted. The times, which include finding the new leader, are in "failover" (median_ms, \
             max_ms, all_ms).
 
-            --compare needs the same mode, load, value size, nodes and clients. It calls a difference clear if it \
-            exceeds the range of the runs on both sides, and is at least one unit of the last digit shown. That is not \
-            a significance test.
+            --compare needs the same mode, load, value size, nodes and clients. It calls a difference clear if it is \
+            larger than the spread between the runs of either report, and large enough to show in the printed digits. \
+            That is not a significance test.
 
             After each run, vikbench reads that run's keys back, and at the end it reads every key from every node. A \
             get must return the last value that was acknowledged before the get began. It may also return the value of \

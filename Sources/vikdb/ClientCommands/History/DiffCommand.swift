@@ -20,7 +20,7 @@ struct DiffCommand: RemoteCommand {
     @Option(name: .both("since"), help: .point("The earlier state."), transform: FlagValues.point)
     var since: VikClient.Point
 
-    @Option(name: .both("at"), help: .point("The later state, if not the present."), transform: FlagValues.point)
+    @Option(name: .both("at"), help: .point("The later state, by default the present."), transform: FlagValues.point)
     var at: VikClient.Point?
 
     @OptionGroup var cluster: ClusterFlags

@@ -31,7 +31,7 @@ struct UndoCommand: RemoteCommand {
     @OptionGroup var selection: HistoryFlags
 
     @Option(
-        name: .both("since"), help: .point("The state to return to, if not the one before the latest change."),
+        name: .both("since"), help: .point("Take back all changes after this point, instead of only the latest."),
         transform: FlagValues.point)
     var since: VikClient.Point?
 

@@ -25,7 +25,8 @@ struct ScanCommand: RemoteCommand {
     var prefix: String?
 
     @Option(
-        name: .both("separator"), help: .value("text", "List like a directory, with this between the parts of a key."))
+        name: .both("separator"),
+        help: .value("text", "List one level, like a directory. This text, such as /, divides the levels."))
     var separator: String?
 
     @Option(name: .both("start"), help: .value("key", "Start of the range, inclusive.", default: "unbounded"))

@@ -8,7 +8,8 @@ struct TouchCommand: RemoteCommand {
     static let configuration = CommandConfiguration(
         commandName: "touch", abstract: "Gives a key a new time to live, and keeps its value and version.",
         discussion: """
-            The version makes sure that you extend your own key, and not one that someone else wrote after yours expired:
+            Pass the version of your put in -if-version. That makes sure that you extend your own key, and not one \
+            that someone else wrote after yours expired:
 
               version=$(vikdb put claims/mail me -if-absent -ttl 30s)
               vikdb touch claims/mail -ttl 30s -if-version "$version"

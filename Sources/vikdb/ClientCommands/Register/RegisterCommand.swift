@@ -12,7 +12,8 @@ struct RegisterCommand: RemoteCommand {
               vikdb register services/web/1 10.0.0.7:80 -check 'curl -fsS http://10.0.0.7/health'
 
             The key is attached to a lease, which is renewed three times per -ttl. Watchers do not see those renewals. \
-            The first write replaces any value. After that, the key is stored again only if it is missing.
+            When the command starts, it overwrites any value that the key has. Later it stores the key again only if \
+            the key has disappeared.
 
             During an outage of the cluster, the command keeps running and the key stays. The command warns once the \
             outage has lasted for -timeout. The command needs the rights read and write. If it is rejected before its \
@@ -47,7 +48,7 @@ struct RegisterCommand: RemoteCommand {
     @Option(
         name: .both("every"),
         help: .time(
-            "How often -check runs, and how soon its process group is killed.", in: RegisterCommand.intervals,
+            "How often -check runs. A check that takes longer is killed.", in: RegisterCommand.intervals,
             default: "5s"),
         transform: FlagValues.duration(RegisterCommand.intervals))
     var interval: Duration?

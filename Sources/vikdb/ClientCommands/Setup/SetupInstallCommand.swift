@@ -39,7 +39,7 @@ struct SetupInstallCommand: Subcommand {
     @Flag(
         name: .both("found"),
         help:
-            "Let this node create the cluster, and restart it. Only for a disk emptied before the cluster ever ran.")
+            "Allow this node to create the cluster. Needed only if its disk was wiped before the cluster first ran.")
     var mustFound: Bool = false
 
     func execute() -> Int32 {

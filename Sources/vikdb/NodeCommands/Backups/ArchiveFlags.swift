@@ -22,7 +22,7 @@ struct FollowFlags: ParsableArguments {
     @Option(
         name: .both("full-every"),
         help: .value(
-            "time", "Time between the full backups of -follow. Restores replay from the last one. From 1s to 365d.",
+            "time", "Time between the full backups of -follow. From 1s to 365d.",
             default: "24h"),
         transform: FlagValues.duration(.seconds(1)...day * 365))
     private var fullEvery: Duration?

@@ -13,8 +13,9 @@ struct ProbeCommand: Subcommand {
     static let configuration = CommandConfiguration(
         commandName: "probe", abstract: "Checks whether the node in this container is ready.",
         discussion: """
-            It takes the address and scheme from the running node's flags, and does not verify its certificate. If \
-            the node requires client certificates, it only connects. The exit status is 0 or 1.
+            It finds the node's address in the flags of the running node, and does not verify the node's certificate. \
+            If the node requires client certificates, the command only checks that it can connect. The exit status is \
+            0 if the node is ready, and 1 otherwise.
             """)
 
     func execute() -> Int32 {

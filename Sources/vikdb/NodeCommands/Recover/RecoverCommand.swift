@@ -26,8 +26,8 @@ struct RecoverCommand: Subcommand {
             store in a directory beside the new one. Start the node with its previous settings, start the others empty \
             with -join, and add them. The command can be interrupted and repeated.
 
-            The old members shut down for good when they find the new cluster at a member's address. So never practise \
-            with this command on a copy of production; use vikdb restore and another cluster secret.
+            The old members shut down when they find the new cluster at a member's address. So never practise on a \
+            copy of production; docs/backups.md describes a safe drill.
 
             Without -lost, -archive, -no-archive and -config, the command contacts no other node. It compares only the \
             directories that you name, by default ./data, and recovers from a single one. The old members then do not \

@@ -10,8 +10,9 @@ struct VersionCommand: Subcommand {
         commandName: "version",
         abstract: "Prints the program, protocol and file format versions.",
         discussion: """
-            A build reads every file format up to its own, and works with any build that shares one of its protocol \
-            versions. The cluster level is the protocol version that all members supported when it was last raised.
+            A build can read the files of all earlier builds, and can run in a cluster with any build that shares one \
+            of its protocol versions. The cluster level is the protocol version that a cluster uses. It rises once all \
+            members support a newer one.
             """)
 
     @OptionGroup var format: JSONFlags

@@ -14,7 +14,7 @@ import VikWire
 /// The tables record the last entry they fully contain (``flushed``), and a restart replays the log from there, so the
 /// data and the applied index cannot diverge (invariant 18).
 ///
-/// `StateMachine+EngineInterface.swift` has all that the engine knows about what entries do and what records mean.
+/// The ``StateMachine`` decides what entries do, and ``RecordFormat`` has what tables must know about its records.
 package final class Engine: Sendable {
     /// The state that changes as entries are applied.
     struct Writer {
@@ -84,8 +84,8 @@ package final class Engine: Sendable {
         options.check()
         let engine = Engine(
             try TableMaintenance(directory: directory, fileSystem: fileSystem, options: options), options)
-        try engine.stateMachine.loadRecords(from: engine.view(), of: engine)
-        engine.writer.withLock { engine.stateMachine.loadRecordsForMetrics(of: engine, &$0) }
+        try engine.loadRecords(from: engine.view())
+        engine.writer.withLock { engine.stateMachine.loadRecordsForMetrics(from: engine.view(), &$0.stateMachine) }
         return engine
     }
 
@@ -155,7 +155,7 @@ package final class Engine: Sendable {
             guard reads < options.maxReadsPerRun else { break }
             precondition(entry.index == writer.applied.index + 1, "entries are applied one after another")
             do throws(StorageError) {
-                results.append(try stateMachine.apply(entry, along, in: self, &writer, &reads))
+                results.append(try write(entry, along, &writer, &reads))
             } catch {
                 writer.failure = error
                 throw error

@@ -23,7 +23,7 @@ enum VersionKind: UInt8, Sendable {
 package enum InternalKey {
     package static let trailerBytes = 13
     package static let minBytes = 1 + trailerBytes
-    package static var maxBytes: Int { 1 + WireLimits.maxKeyBytes + StateMachine.maxKeyOverhead + trailerBytes }
+    package static var maxBytes: Int { 1 + WireLimits.maxKeyBytes + RecordFormat.maxKeyOverhead + trailerBytes }
 
     /// Negative, zero or positive, like `memcmp`. Both keys must have at least ``minBytes``.
     @inline(__always)

@@ -7,21 +7,21 @@ extension StateMachine {
     /// Nil unless an archiver has reported. Safe on any thread.
     package var archive: ArchiveRecord? { published.withLock { $0.archive } }
 
-    func applyArchiveCommand(_ command: ArchiveCommand, at index: LogIndex, in engine: Engine, _ writer: inout Writer)
-        throws(StorageError)
+    func recordArchiveReport(_ command: ArchiveCommand, in view: EngineView, _ state: inout ApplyState)
+        throws(StorageError) -> EntryUpdate
     {
+        var evaluation = try beginEvaluation(in: view, &state)
         var record = archive
         switch command {
         case .archived(let through, let backup):
             record = record ?? ArchiveRecord()
-            record?.add(through: through, backup, in: index)
+            record?.add(through: through, backup, in: evaluation.index)
         case .withdrawn: if record != nil { record = ArchiveRecord() }
         case .stopMonitoring: record = nil
         }
-        var evaluation = try beginEvaluation(at: index, in: engine, &writer)
         evaluation.set(.archivedIndex, record?.bytes)
-        write(evaluation, nil, in: engine, &writer)
         published.withLock { [record] in $0.archive = record }
+        return EntryUpdate(evaluation, result: .applied(operations: 0))
     }
 
     /// Called after the tables were opened or replaced.

@@ -1,31 +1,17 @@
 import NIOCore
-import Synchronization
 import VikPlatform
 import VikWire
 
 /// The record of the cluster's configuration.
 extension StateMachine {
-    func storeConfiguration(_ payload: ByteBuffer, at index: LogIndex, in engine: Engine, _ writer: inout Writer) {
-        writer.stateMachine.level = nil
-        enableHistory(ifAllowedBy: payload, in: engine)
-        let key = Self.configurationKey
-        engine.makeRoom(payloadBytes: key.count + payload.readableBytes, operations: 1, &writer)
-        key.span.withUnsafeBytes { key in
-            payload.withUnsafeReadableBytes { value in
-                writer.memtable.insert(.system, key, value, index: index, ordinal: 0)
-            }
-        }
+    static func enablesHistory(_ configuration: ByteBuffer) -> Bool {
+        guard let level = try? Configuration(from: configuration).level else { return false }
+        return level >= .history
     }
 
-    func enableHistory(ifAllowedBy configuration: ByteBuffer, in engine: Engine) {
-        guard let level = try? Configuration(from: configuration).level, level >= .history else { return }
-        engine.published.withLock { $0.history.isEnabled = true }
-    }
-
-    func level(in state: ReadState, before index: LogIndex) throws(StorageError) -> Level {
-        let target = SearchKey(.system, ClusterRecord.configuration.key, bound: index - 1)
+    func level(in view: EngineView) throws(StorageError) -> Level {
         // Every log of a node begins with a configuration (invariant 7).
-        guard let stored = try state.find(target) else { return .newest }
+        guard let stored = try view.storedConfiguration() else { return .newest }
         do throws(WireError) {
             return try Configuration(from: ByteBuffer(bytes: stored.bytes)).level
         } catch {

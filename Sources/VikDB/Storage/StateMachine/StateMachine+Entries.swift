@@ -2,85 +2,75 @@ import NIOCore
 import VikPlatform
 import VikWire
 
-/// What each kind of log entry does to the state. Entries are applied under the lock of the engine's writer.
+/// Chooses the feature that evaluates an entry. That happens under the lock of the engine's writer.
 extension StateMachine {
-    /// - Parameter reads: incremented by the number of keys that a transaction looks up.
-    func apply(
-        _ entry: Entry, _ along: [LogIndex: TransactionReads], in engine: Engine, _ writer: inout Writer,
-        _ reads: inout Int
-    ) throws(StorageError) -> CommandResult? {
+    /// Decides what an entry does whose effect depends on the state, and updates the records in memory.
+    ///
+    /// - Parameters:
+    ///   - along: the reads that this node's clients attached to their transactions, by entry index.
+    ///   - view: the state just before the entry.
+    /// - Throws: ``StorageError`` if the entry does not decode, or a table cannot be read. Nothing may be applied then.
+    func evaluate(
+        _ entry: Entry, _ along: [LogIndex: TransactionReads], in view: EngineView, _ state: inout ApplyState,
+        _ gaps: inout KeyGaps
+    ) throws(StorageError) -> EntryUpdate {
         let payload = entry.payload
+        let update: EntryUpdate
         switch entry.kind {
-        case .noOp:
-            engine.pinIfCheck(entry, after: writer.applied)
-            return nil
-        case .configuration:
-            storeConfiguration(payload, at: entry.index, in: engine, &writer)
-            return nil
-        case .command: return try applyCommand(entry, in: engine, &writer)
+        case .noOp, .configuration, .command: preconditionFailure("these do not depend on the state")
         case .transaction:
             let transaction = try decode(entry) { () throws(WireError) in try Transaction(from: payload) }
-            return try applyTransaction(
-                transaction, along[entry.index], at: entry.index, by: entry.author, in: engine, &writer, &reads)
+            update = try runTransaction(transaction, along[entry.index], by: entry.author, in: view, &state, &gaps)
         case .clock:
             let clock = try decode(entry) { () throws(WireError) in try ClockEntry(from: payload) }
-            try advanceClock(clock, at: entry.index, entry.term, in: engine, &writer, &reads)
-            return nil
+            update = try advanceClock(clock, entry.term, in: view, &state)
         case .lease:
             let command = try decode(entry) { () throws(WireError) in try LeaseCommand(from: payload) }
             var rest = payload
             let prefixes: (principal: Principal?, key: IdempotencyKey?) = try decode(entry) { () throws(WireError) in
                 try LeaseCommand.removePrefixes(from: &rest)
             }
-            return try applyLeaseCommand(
-                command, prefixes.key, of: prefixes.principal, at: entry.index, by: entry.author, in: engine, &writer,
-                &reads)
+            update = try changeLeases(command, prefixes.key, of: prefixes.principal, by: entry.author, in: view, &state)
         case .token:
             let command = try decode(entry) { () throws(WireError) in try TokenCommand(from: payload) }
-            return try applyTokenCommand(command, at: entry.index, in: engine, &writer)
+            update = try changeTokens(command, in: view, &state)
         case .cleanup:
             let cleanup = try decode(entry) { () throws(WireError) in try CleanupEntry(from: payload) }
-            try removeStaleRecords(cleanup, at: entry.index, in: engine, &writer, &reads)
-            return nil
+            update = try removeStaleRecords(cleanup, in: view, &state)
         case .history:
             let command = try decode(entry) { () throws(WireError) in try HistoryCommand(from: payload) }
-            try applyHistoryCommand(command, at: entry.index, in: engine, &writer)
-            return .applied(operations: 0)
+            update = try changeHistory(command, in: view, &state)
         case .archive:
             let command = try decode(entry) { () throws(WireError) in try ArchiveCommand(from: payload) }
-            try applyArchiveCommand(command, at: entry.index, in: engine, &writer)
-            return .applied(operations: 0)
+            update = try recordArchiveReport(command, in: view, &state)
         }
+        state.firstNewDeadline = min(state.firstNewDeadline, update.evaluation.firstDeadline)
+        if let memory = update.evaluation.memory {
+            state.memory = memory
+            state.hasNews = true
+        }
+        return update
     }
 
-    /// Applies plain puts and deletes, which read nothing.
-    @inline(__always)
-    private func applyCommand(_ entry: Entry, in engine: Engine, _ writer: inout Writer) throws(StorageError)
-        -> CommandResult
+    /// Begins to evaluate the entry that follows `view`.
+    func beginEvaluation(in view: EngineView, _ state: inout ApplyState, for principal: Principal? = nil)
+        throws(StorageError) -> TransactionEvaluation
     {
-        let payload = entry.payload
-        let announced: UInt32 = payload.getInteger(at: payload.readerIndex) ?? 0
-        let operations = min(Int(announced), WireLimits.maxOperationsPerCommand)
-        let heads = entry.author.map { AuthorHeads($0, at: entry.index) }
-        let headBytes = operations * (heads?.put.count ?? 0)
-        engine.makeRoom(payloadBytes: payload.readableBytes + headBytes, operations: operations, &writer)
-        let memtable = writer.memtable
-        defer { memtable.linkStaged() }
-        do throws(WireError) {
-            let count = try Command.forEachOperation(in: payload) { ordinal, key, value in
-                guard let heads else {
-                    return memtable.stage(.user, key, value, index: entry.index, ordinal: ordinal)
-                }
-                let head = value == nil ? heads.tombstone : heads.put
-                memtable.stage(.user, key, value, index: entry.index, ordinal: ordinal, head: head)
-            }
-            writer.appliedBytes += UInt64(Command.dataBytes(in: payload, operations: count))
-            writer.stateMachine.clientWrites += UInt64(count)
-            if !writer.gaps.isEmpty { writer.gaps.fill(by: payload, at: entry.index) }
-            return .applied(operations: count)
-        } catch {
-            throw unreadable(entry, error)
+        let time = try clock(in: view, &state).time
+        let level = if let known = state.level { known } else { try level(in: view) }
+        state.level = level
+        var evaluation = TransactionEvaluation(view.state, at: view.index + 1, level, time: time)
+        if principal != nil {
+            evaluation.principal = principal
+            evaluation.tokenCount = tokens.count
         }
+        return evaluation
+    }
+
+    func clock(in view: EngineView, _ state: inout ApplyState) throws(StorageError) -> ClusterClock {
+        let clock = if let known = state.clock { known } else { try view.clock() }
+        state.clock = clock
+        return clock
     }
 
     /// Runs `body`, which decodes a part of `entry`, and reports its failure as an entry that cannot be applied.
@@ -96,16 +86,5 @@ extension StateMachine {
         .incompatible(
             path: directory, reason: "the \(entry.kind) in log entry \(entry.index) cannot be applied: \(error)"
         )
-    }
-}
-
-/// What precedes the values of a command that has an author.
-private struct AuthorHeads {
-    let put: [UInt8]
-    let tombstone: [UInt8]
-
-    init(_ author: TokenID, at index: LogIndex) {
-        put = ValueHead(created: index, writes: 1, author: author).with([])
-        tombstone = ValueHead.tombstone(by: author)
     }
 }

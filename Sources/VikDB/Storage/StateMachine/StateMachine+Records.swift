@@ -1,28 +1,35 @@
 import NIOCore
-import Synchronization
 import VikPlatform
 import VikWire
 
 /// The cluster records that are also kept in memory.
 extension StateMachine {
+    /// What the engine's history must know about the stored records.
+    struct StoredHistory {
+        let isEnabled: Bool
+        let lastLabel: LogIndex
+        /// The time at the end of each history table, by its last index.
+        let labelledTimes: [LogIndex: UnixTime]
+    }
+
     /// Loads the records that requests depend on, after the tables were opened or replaced.
-    func loadRecords(from view: EngineView, of engine: Engine) throws(StorageError) {
+    func loadRecords(from view: EngineView) throws(StorageError) -> StoredHistory {
         tokens.replace(with: try view.tokenTable())
-        try loadHistoryState(from: view, of: engine)
+        let history = try loadHistoryState(from: view)
         try loadArchiveRecord(from: view)
+        return history
     }
 
     /// Loads the records that metrics report. Errors are ignored: a damaged table is reported by the next read that
     /// depends on it.
-    func loadRecordsForMetrics(of engine: Engine, _ writer: inout Writer) {
-        let view = engine.view()
-        writer.stateMachine.clock = try? view.clock()
-        writer.stateMachine.memory = (try? view.idempotencyMemory()) ?? IdempotencyMemory()
-        writer.stateMachine.hasNews = true
-        publishRecords(&writer.stateMachine)
+    func loadRecordsForMetrics(from view: EngineView, _ state: inout ApplyState) {
+        state.clock = try? view.clock()
+        state.memory = (try? view.idempotencyMemory()) ?? IdempotencyMemory()
+        state.hasNews = true
+        publishRecords(&state)
     }
 
-    private func loadHistoryState(from view: EngineView, of engine: Engine) throws(StorageError) {
+    private func loadHistoryState(from view: EngineView) throws(StorageError) -> StoredHistory {
         var timeline = try HistoryTimeline(view)
         let lastLabel = try timeline.lastLabel()?.index ?? 0
         let configuration = try view.storedConfiguration()
@@ -34,10 +41,7 @@ extension StateMachine {
             if label == nil { label = try timeline.firstLabel(after: table.until) }
             labelledTimes[table.until] = label?.time
         }
-        engine.published.withLock { published in
-            published.history.lastLabel = lastLabel
-            published.history.labelledTimes = labelledTimes
-        }
-        if let configuration { enableHistory(ifAllowedBy: ByteBuffer(bytes: configuration.bytes), in: engine) }
+        let isEnabled = configuration.map { Self.enablesHistory(ByteBuffer(bytes: $0.bytes)) } ?? false
+        return StoredHistory(isEnabled: isEnabled, lastLabel: lastLabel, labelledTimes: labelledTimes)
     }
 }

@@ -1,12 +1,10 @@
 import Synchronization
 import VikWire
 
-/// Decides what each log entry does to the keys and to the cluster's records, and writes that into its ``Engine``. Each
-/// feature has an extension, and `StateMachine+Entries.swift` chooses among them. In memory it keeps copies of some
-/// cluster records, and counters. Thread-safe.
+/// Decides what log entries do to the keys and to the cluster's records. It reads views and returns updates, which its
+/// engine writes. Each feature has an extension, and `StateMachine+Entries.swift` chooses among them. In memory it
+/// keeps copies of some cluster records, and counters. Thread-safe.
 package final class StateMachine: Sendable {
-    typealias Writer = Engine.Writer
-
     /// The part that only the applying thread uses, under the lock of the engine's writer.
     struct ApplyState {
         /// The level of the newest configuration applied; nil until a transaction needs it.

@@ -25,7 +25,7 @@ struct FlushJob {
         do throws(StorageError) {
             while cursor.isValid {
                 let written = cursor.key
-                if trimsEffects, let trimmed = StateMachine.trimmedValue(ofKey: written, cursor.value) {
+                if trimsEffects, let trimmed = RecordFormat.trimmedValue(ofKey: written, cursor.value) {
                     try trimmed.span.withUnsafeBytes { mark throws(StorageError) in
                         try new.writer.add(written, mark)
                     }
@@ -52,7 +52,7 @@ struct FlushJob {
         var bytes: UInt64 = 0
         while cursor.isValid {
             let counted = cursor.key
-            let trimmed = trimsEffects ? StateMachine.trimmedValue(ofKey: counted, cursor.value) : nil
+            let trimmed = trimsEffects ? RecordFormat.trimmedValue(ofKey: counted, cursor.value) : nil
             let size = counted.count + (trimmed?.count ?? cursor.value.count)
             let indexed = counted.count > TableWriter.longKeyBytes ? min(counted.count, size / Self.maxIndexDivisor) : 0
             bytes += UInt64(size + indexed) + Self.overheadPerEntry

@@ -114,7 +114,7 @@ final class RangeMerge {
 
     /// - Returns: the size of the value as written.
     private func write(_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) throws(StorageError) -> Int {
-        guard trimsEffects, let trimmed = StateMachine.trimmedValue(ofKey: key, value) else {
+        guard trimsEffects, let trimmed = RecordFormat.trimmedValue(ofKey: key, value) else {
             if !isDryRun { try output.add(key, value) }
             return value.count
         }

@@ -51,7 +51,7 @@ extension Engine {
         let removed = stateMachine.keysNotInheritedByNewCluster
         try replaceState(at: position) { maintenance throws(StorageError) in
             try maintenance.beginAnew(
-                after: position, setting: StateMachine.configurationKey, to: configuration, removing: removed)
+                after: position, setting: RecordFormat.configurationKey, to: configuration, removing: removed)
         }
     }
 
@@ -70,7 +70,7 @@ extension Engine {
             let memtable = Memtable(capacity: options.memtableMaxBytes, pool: arenas)
             let state = ReadState(active: memtable, sealed: [], version: version)
             let view = EngineView(index: position.index, state: state, gaps: KeyGaps())
-            try stateMachine.loadRecords(from: view, of: self)
+            try loadRecords(from: view)
             writer = Writer(
                 memtable: memtable, applied: position, sealedIndex: position.index, appliedBytes: writer.appliedBytes,
                 gaps: KeyGaps(minSteps: options.minGapSteps), stateMachine: writer.stateMachine.withoutRecords)
@@ -85,7 +85,7 @@ extension Engine {
             }
             tombstoneLimit.store(version.metadata.tombstonesWorthFlushing(options), ordering: .relaxed)
             withExtendedLifetime(previous) {}
-            stateMachine.loadRecordsForMetrics(of: self, &writer)
+            stateMachine.loadRecordsForMetrics(from: view, &writer.stateMachine)
         }
     }
 }

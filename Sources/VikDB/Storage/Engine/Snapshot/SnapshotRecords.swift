@@ -71,14 +71,14 @@ package struct SnapshotRecords {
     /// - Returns: the kind of cluster record; nil for a user key.
     private mutating func check(
         _ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer
-    ) throws(SnapshotError) -> StateMachine.RecordKind? {
-        var kind: StateMachine.RecordKind?
+    ) throws(SnapshotError) -> RecordFormat.Kind? {
+        var kind: RecordFormat.Kind?
         switch KeySpace(rawValue: key[0]) {
         case .user:
             let bytes = InternalKey.userKey(key).count
             guard bytes <= WireLimits.maxKeyBytes else { throw malformed("a key of \(bytes) bytes") }
         case .system:
-            kind = StateMachine.kind(ofRecord: InternalKey.userKey(key), value)
+            kind = RecordFormat.kind(ofRecord: InternalKey.userKey(key), value)
             guard kind != .unknown else { throw malformed("an unknown key of the system space") }
             guard kind != .damaged else { throw malformed("a damaged record of the system space") }
         case .effects, nil: throw malformed("the unknown space \(key[0])")

@@ -91,7 +91,7 @@ final class TableWriter {
         } else if InternalKey.isDelete(key), !value.isEmpty {
             version = max(version, TableFooter.versionWithHistory)
         } else if key[0] != KeySpace.user.rawValue {
-            version = max(version, TableFooter.version(for: StateMachine.level(ofKey: key, value)))
+            version = max(version, TableFooter.version(for: RecordFormat.level(ofKey: key, value)))
         }
     }
 

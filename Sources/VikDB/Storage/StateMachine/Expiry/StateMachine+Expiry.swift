@@ -5,28 +5,26 @@ import VikWire
 /// The cluster's clock, leases, and the records of deadlines.
 extension StateMachine {
     /// Advances the cluster's clock and expires everything that is due.
-    func advanceClock(
-        _ entry: ClockEntry, at index: LogIndex, _ term: Term, in engine: Engine, _ writer: inout Writer,
-        _ reads: inout Int
-    ) throws(StorageError) {
-        var clock = try clock(in: engine, &writer)
+    func advanceClock(_ entry: ClockEntry, _ term: Term, in view: EngineView, _ state: inout ApplyState)
+        throws(StorageError) -> EntryUpdate
+    {
+        var clock = try clock(in: view, &state)
         clock.advance(to: entry.served, in: term)
-        var evaluation = try beginEvaluation(at: index, time: clock.time, in: engine, &writer)
+        state.clock = clock
+        state.hasNews = true
+        var evaluation = try beginEvaluation(in: view, &state)
         let ended = try evaluation.end(entry.due)
         evaluation.set(.clock, clock.bytes)
-        write(evaluation, TransactionEffects(expired: ended.expired, leased: ended.leased), in: engine, &writer)
-        writer.stateMachine.endedKeys += UInt64(evaluation.writes.count)
-        reads += evaluation.reads
-        writer.stateMachine.clock = clock
-        writer.stateMachine.hasNews = true
+        state.endedKeys += UInt64(evaluation.writes.count)
+        return EntryUpdate(evaluation, effects: TransactionEffects(expired: ended.expired, leased: ended.leased))
     }
 
     /// Grants, renews or revokes leases.
-    func applyLeaseCommand(
-        _ command: LeaseCommand, _ key: IdempotencyKey?, of principal: Principal?, at index: LogIndex,
-        by author: TokenID?, in engine: Engine, _ writer: inout Writer, _ reads: inout Int
-    ) throws(StorageError) -> CommandResult {
-        var evaluation = try beginEvaluation(at: index, in: engine, &writer, for: principal)
+    func changeLeases(
+        _ command: LeaseCommand, _ key: IdempotencyKey?, of principal: Principal?, by author: TokenID?,
+        in view: EngineView, _ state: inout ApplyState
+    ) throws(StorageError) -> EntryUpdate {
+        var evaluation = try beginEvaluation(in: view, &state, for: principal)
         let result: CommandResult
         if let key {
             let decision = try evaluation.once(key) { evaluation throws(StorageError) in
@@ -36,21 +34,17 @@ extension StateMachine {
         } else {
             result = .leased(try evaluation.carryOut(command))
         }
-        write(
-            evaluation, TransactionEffects(expired: [], leased: evaluation.writes.map(\.key)), by: author, in: engine,
-            &writer)
-        writer.stateMachine.endedKeys += UInt64(evaluation.writes.count)
-        reads += evaluation.reads
-        return result
+        state.endedKeys += UInt64(evaluation.writes.count)
+        let effects = TransactionEffects(expired: [], leased: evaluation.writes.map(\.key))
+        return EntryUpdate(evaluation, result: result, effects: effects, author: author)
     }
 
-    func removeStaleRecords(
-        _ entry: CleanupEntry, at index: LogIndex, in engine: Engine, _ writer: inout Writer, _ reads: inout Int
-    ) throws(StorageError) {
-        var evaluation = try beginEvaluation(at: index, in: engine, &writer)
-        writer.stateMachine.staleRecords += UInt64(try evaluation.clean(entry))
-        write(evaluation, nil, in: engine, &writer)
-        reads += evaluation.reads
+    func removeStaleRecords(_ entry: CleanupEntry, in view: EngineView, _ state: inout ApplyState)
+        throws(StorageError) -> EntryUpdate
+    {
+        var evaluation = try beginEvaluation(in: view, &state)
+        state.staleRecords += UInt64(try evaluation.clean(entry))
+        return EntryUpdate(evaluation)
     }
 
     /// The earliest deadline added since the last call, or `.never` if there was none. Thread-safe.

@@ -1,4 +1,3 @@
-import Synchronization
 import VikPlatform
 import VikWire
 
@@ -7,34 +6,38 @@ extension StateMachine {
     /// The most labels that are removed for a new one. It exceeds one, so that a lowered limit is reached in time.
     private static let labelsPrunedAtOnce: UInt64 = 4
 
-    func applyHistoryCommand(_ command: HistoryCommand, at index: LogIndex, in engine: Engine, _ writer: inout Writer)
-        throws(StorageError)
+    func changeHistory(_ command: HistoryCommand, in view: EngineView, _ state: inout ApplyState) throws(StorageError)
+        -> EntryUpdate
     {
-        var evaluation = try beginEvaluation(at: index, in: engine, &writer)
+        var evaluation = try beginEvaluation(in: view, &state)
+        let index = evaluation.index
+        var event: EntryUpdate.HistoryEvent?
+        switch command {
+        case .label(let time, let limit):
+            try addCapping(TimeLabel(index: index, time: time), limit: limit, view, &evaluation)
+            event = .label(nil)
+        case .runLabel(let time, let limit, let cause):
+            event = .label(try append(TimeLabel(index: index, time: time), cause, limit: limit, view, &evaluation))
+        case .forget(let through):
+            raiseCutoff(\.forgotten, to: min(through, index), &evaluation)
+            event = .forgetting
+        case .compact(let through): raiseCutoff(\.compacted, to: min(through, index), &evaluation)
+        }
+        var update = EntryUpdate(evaluation, result: .applied(operations: 0))
+        update.historyEvent = event
+        return update
+    }
+
+    private func raiseCutoff(
+        _ cutoff: WritableKeyPath<HistoryCutoffs, LogIndex>, to index: LogIndex,
+        _ evaluation: inout TransactionEvaluation
+    ) {
         var new = HistoryCutoffs()
         new.forgotten = cutoffs.forgotten
         new.compacted = cutoffs.compacted
-        switch command {
-        case .label(let time, let limit):
-            try addCapping(TimeLabel(index: index, time: time), limit: limit, engine.view(), &evaluation)
-            write(evaluation, nil, in: engine, &writer)
-            return engine.published.withLock { $0.history.noteLabel(at: index, step: nil) }
-        case .runLabel(let time, let limit, let cause):
-            let step = try append(TimeLabel(index: index, time: time), cause, limit: limit, engine.view(), &evaluation)
-            write(evaluation, nil, in: engine, &writer)
-            return engine.published.withLock { $0.history.noteLabel(at: index, step: step) }
-        case .forget(let through): new.forgotten = max(new.forgotten, min(through, index))
-        case .compact(let through): new.compacted = max(new.compacted, min(through, index))
-        }
+        new[keyPath: cutoff] = max(new[keyPath: cutoff], index)
         evaluation.set(.historyCutoffs, new.bytes)
-        write(evaluation, nil, in: engine, &writer)
         cutoffs.replace(with: new)
-        if case .forget = command {
-            engine.published.withLock { published in
-                published.history.forgottenAt = index
-                published.history.mayBeOverLimits = true
-            }
-        }
     }
 
     /// Stores a label, and begins a new run of labels if its time does not continue the last run.

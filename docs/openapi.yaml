@@ -24,6 +24,8 @@ info:
     - An unknown path returns 404 `path_not_found`. An unsupported method returns 405 `method_not_allowed` with `Allow`.
     - Every response has `Date` and `Cache-Control: no-cache`.
     - Clients other than browsers may omit `Content-Type: application/json` or send the form type, as `curl -d` does.
+    - A field of a request may be `null`, which counts as leaving it out. The schemas do not repeat that. Only the
+      bounds of a `delete_range` without a `prefix` may not be `null`.
     - Pages from `-allowed-origins` get CORS headers, and 204 for an `OPTIONS` preflight, which needs no access token
       and allows `Authorization`.
     - A request that takes no body discards one, but an admin request returns 400 if its body has fields.

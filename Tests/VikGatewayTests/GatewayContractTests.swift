@@ -245,7 +245,7 @@ import VikWire
         Case("PUT", "/kv/a2V5", #"{value:"YQ=="}"#, 400, "a string"),
         Case("PUT", "/kv/a2V5", #"{1:"YQ=="}"#, 400, "a string"),
         Case("PUT", "/kv/a2V5", #"{"value":7}"#, 400, "a string"),
-        Case("PUT", "/kv/a2V5", #"{"value":null}"#, 400, "a string"),
+        Case("PUT", "/kv/a2V5", #"{"value":null}"#, 400, "is missing"),
         Case("PUT", "/kv/a2V5", #"{"value":["YQ=="]}"#, 400, "a string"),
         Case("PUT", "/kv/a2V5", #"{"value":"YQ="}"#, 400, "\"value\" is not standard Base64"),
         Case("PUT", "/kv/a2V5", #"{"value":"YQ= ="}"#, 400, "\"value\""),

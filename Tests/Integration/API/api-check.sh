@@ -114,6 +114,17 @@ def before_call(context, case, kwargs):
     # string against a schema for integers.
     if "x-schemathesis-unknown-property" in case.headers:
         case.headers.pop("Idempotency-Since", None)
+    replace_nulls(case.body)
+
+
+# A null field counts as left out, which the schemas do not say. A null element of an array is invalid.
+def replace_nulls(value):
+    if isinstance(value, dict):
+        value.update({name: [None] for name, item in value.items() if item is None})
+        value = list(value.values())
+    if isinstance(value, list):
+        for item in value:
+            replace_nulls(item)
 END
 
 cat >"$work/schemathesis.toml" <<END

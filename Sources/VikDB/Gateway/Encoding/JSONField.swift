@@ -10,6 +10,8 @@ package struct FieldSet<Field: JSONField> {
     @usableFromInline let allowed: [Field]
     /// A bit for each position in `allowed`.
     @usableFromInline var seen: UInt32 = 0
+    /// Those of `seen` whose value was null.
+    @usableFromInline var nulls: UInt32 = 0
 
     @inlinable
     package init(allowing allowed: [Field] = Field.allCases) {
@@ -18,10 +20,14 @@ package struct FieldSet<Field: JSONField> {
 
     @inlinable var isEmpty: Bool { seen == 0 }
 
-    func contains(_ field: Field) -> Bool {
-        guard let position = allowed.firstIndex(of: field) else { return false }
-        return isSeen(position)
-    }
+    /// Whether the field was read, with another value than null.
+    func contains(_ field: Field) -> Bool { (seen & ~nulls) & bit(of: field) != 0 }
+
+    func isNull(_ field: Field) -> Bool { nulls & bit(of: field) != 0 }
+
+    @inlinable mutating func markAsNull(_ field: Field) { nulls |= bit(of: field) }
+
+    @inlinable func bit(of field: Field) -> UInt32 { allowed.firstIndex(of: field).map { 1 << $0 } ?? 0 }
 
     @inlinable func isSeen(_ position: Int) -> Bool { seen & (1 << position) != 0 }
 

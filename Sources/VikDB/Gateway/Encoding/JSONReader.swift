@@ -30,7 +30,8 @@ package struct JSONReader {
         try expect(UInt8(ascii: "{"), in: bytes)
     }
 
-    /// Reads up to the value of the next field.
+    /// Reads up to the value of the next field that is not null. A null field counts as left out, because many
+    /// languages write null for a value that is not set.
     ///
     /// - Returns: nil after the closing brace.
     @inlinable
@@ -41,10 +42,16 @@ package struct JSONReader {
             offset += 1
             return nil
         }
-        if !fields.isEmpty, try endsList(UInt8(ascii: "}"), in: bytes) { return nil }
-        let literal = try readString(bytes)
-        try expect(UInt8(ascii: ":"), in: bytes)
-        return try withText(of: literal, in: bytes) { name throws(HTTPFailure) in try fields.insert(named: name) }
+        while true {
+            if !fields.isEmpty, try endsList(UInt8(ascii: "}"), in: bytes) { return nil }
+            let literal = try readString(bytes)
+            try expect(UInt8(ascii: ":"), in: bytes)
+            let field = try withText(of: literal, in: bytes) { name throws(HTTPFailure) in
+                try fields.insert(named: name)
+            }
+            guard skipNull(bytes) else { return field }
+            fields.markAsNull(field)
+        }
     }
 
     mutating func beginArray(_ bytes: Span<UInt8>) throws(HTTPFailure) {
@@ -171,9 +178,11 @@ package struct JSONReader {
     }
 
     /// Consumes `null` if it comes next.
+    @usableFromInline
     package mutating func skipNull(_ bytes: Span<UInt8>) -> Bool {
-        _ = peek(bytes)
-        guard bytes.extracting(offset..<bytes.count).hasPrefix("null") else { return false }
+        guard peek(bytes) == UInt8(ascii: "n"), bytes.extracting(offset..<bytes.count).hasPrefix("null") else {
+            return false
+        }
         offset += 4
         return true
     }
@@ -220,7 +229,7 @@ package struct JSONReader {
                 let scalar = try unicodeEscape(at: &offset, before: literal.range.upperBound, bytes)
                 text.append(contentsOf: UTF8.encode(scalar)!)
             default:
-                throw .malformed("unknown escape at offset \(offset - 2)")
+                throw Self.failure("unknown escape at offset \(offset - 2)", at: offset - 2, in: bytes)
             }
         }
         return text
@@ -235,11 +244,11 @@ package struct JSONReader {
         if let scalar = Unicode.Scalar(first) { return scalar }
         guard UTF16.isLeadSurrogate(first), offset + 2 <= end, bytes[offset] == UInt8(ascii: "\\"),
             bytes[offset + 1] == UInt8(ascii: "u")
-        else { throw .malformed("the escape at offset \(start) is half of a surrogate pair") }
+        else { throw Self.failure("the escape at offset \(start) is half of a surrogate pair", at: start, in: bytes) }
         offset += 2
         let second = try codeUnit(at: &offset, before: end, bytes)
         guard UTF16.isTrailSurrogate(second) else {
-            throw .malformed("the escape at offset \(start) is half of a surrogate pair")
+            throw Self.failure("the escape at offset \(start) is half of a surrogate pair", at: start, in: bytes)
         }
         return Unicode.Scalar(0x10000 + (UInt32(first & 0x3FF) << 10 | UInt32(second & 0x3FF)))!
     }
@@ -250,7 +259,7 @@ package struct JSONReader {
         var unit: UInt16 = 0
         for digitOffset in offset..<offset + 4 {
             guard digitOffset < end, let digit = PercentDecoding.hexValue(bytes[digitOffset]) else {
-                throw .malformed("expected four hexadecimal digits at offset \(offset)")
+                throw Self.failure("expected four hexadecimal digits at offset \(offset)", at: offset, in: bytes)
             }
             unit = unit << 4 | UInt16(digit)
         }
@@ -293,7 +302,13 @@ package struct JSONReader {
 
     private func unexpected(_ expected: String, in bytes: Span<UInt8>) -> HTTPFailure {
         let position = offset < bytes.count ? "at offset \(offset)" : "where the body ends"
-        return .malformed("the JSON body is invalid: expected \(expected) \(position)")
+        return Self.failure("the JSON body is invalid: expected \(expected) \(position)", at: offset, in: bytes)
+    }
+
+    /// A 400 that also names the field at `offset`, if there is one.
+    static func failure(_ message: String, at offset: Int, in bytes: Span<UInt8>) -> HTTPFailure {
+        let path = JSONPath(endOf: bytes.extracting(first: offset)).text
+        return .malformed(path.isEmpty ? message : "\(message), in \(path)")
     }
 }
 

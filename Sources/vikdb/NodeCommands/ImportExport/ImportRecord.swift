@@ -34,8 +34,6 @@ struct ImportRecord {
         var key = JSONReader.StringLiteral?.none
         try reader.beginObject(text)
         while let field = try reader.nextField(&fields, in: text) {
-            // Data frames write null for the gaps in a column.
-            if reader.skipNull(text) { continue }
             switch field {
             case .key: key = try reader.readString(text)
             case .value: value = try reader.readString(text)

@@ -83,7 +83,9 @@ package enum AdminBody {
         let text = try reader.withText(of: literal, in: bytes) { text throws(HTTPFailure) in
             text.withUnsafeBufferPointer { String(validating: $0, as: UTF8.self) }
         }
-        guard let text else { throw .malformed("a string in the body is not UTF-8") }
+        guard let text else {
+            throw JSONReader.failure("a string in the body is not UTF-8", at: literal.range.lowerBound, in: bytes)
+        }
         return text
     }
 }

@@ -83,7 +83,7 @@ enum TokenBody {
         if text.isEqual(to: "admin") { return .admin }
         if text.isEqual(to: "metrics") { return .metrics }
         if text.isEqual(to: "backup") { return .backup }
-        let label = "right \(position + 1)"
+        let label = "right \(position + 1) of \"allow\""
         guard text.hasPrefix("read:") || text.hasPrefix("write:") || text.hasPrefix("history:"),
             let colon = text.firstOffset(of: UInt8(ascii: ":"))
         else {

@@ -273,6 +273,11 @@ private struct TransactionParser {
         if let extra = seen.first(notIn: known) {
             throw .malformed("\(name) has \"\(extra.rawValue)\", which \"\(fields.kind)\" does not take")
         }
+        // A program that has failed to compute one bound must not delete up to the first or the last key.
+        let deletesBetweenBounds = fields.kind == "delete_range" && fields.prefix == nil
+        if deletesBetweenBounds, let bound = [OperationField.start, .end].first(where: seen.isNull) {
+            throw .malformed("\(name).\(bound.rawValue) is null: give a key, or \"\" for a range without that bound")
+        }
         try add(fields, name, to: &side)
     }
 

@@ -19,11 +19,7 @@ import VikTestSupport
                     #expect(client.request("POST", "/cluster/leader", headers: [field])?.status == 403, "\(field)")
                     #expect(client.request("GET", "/cluster/state-hash", headers: [field])?.status == 403, "\(field)")
                 }
-                // Old browsers name the page only here.
-                let untyped = client.request(
-                    "POST", "/cluster/members", Self.member, headers: ["Referer: http://evil.example/"],
-                    contentType: nil)
-                #expect(untyped?.status == 415)
+                // Old browsers name the page of a form only in the first of these.
                 for field in ["Referer: http://evil.example/", "Sec-Fetch-Site: same-origin"] {
                     let form = client.request(
                         "POST", "/cluster/members", Self.member, headers: [field],
@@ -41,8 +37,8 @@ import VikTestSupport
     @Test func nonBrowserClientsNeedNoJSONContentType() async throws {
         try await GatewayHarness.run { gateway in
             let client = gateway.client()
-            // The second one is Node.js.
-            for headers in [[], ["Sec-Fetch-Mode: cors"]] {
+            // The second one is Node.js, and the third is Go after a redirect.
+            for headers in [[], ["Sec-Fetch-Mode: cors"], ["Referer: http://localhost:8082/cluster/members"]] {
                 let added = client.request(
                     "POST", "/cluster/members", Self.member, headers: headers, contentType: nil)
                 #expect(added?.status == 200)

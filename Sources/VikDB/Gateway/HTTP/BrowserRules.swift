@@ -93,6 +93,8 @@ package struct RequestSource: Equatable, Sendable {
     package var isCrossOrigin = false
     /// The request has a header that only browsers send. `Sec-Fetch-Mode` does not count, because Node.js sends it.
     package var isBrowser = false
+    /// Over plain HTTP, another site's scripts and images have only this header. But Go also adds it at a redirect.
+    var hasReferer: Bool = false
     /// The request is a browser's navigation or a page's script. Over plain HTTP they may have no other telling header.
     var isNavigationOrScript = false
     package var isForwarded = false
@@ -102,7 +104,7 @@ package struct RequestSource: Equatable, Sendable {
     package init() {}
 
     /// Whether a Basic challenge could open a dialog, after which the browser would send the token unasked.
-    var mayShowDialog: Bool { isBrowser || isNavigationOrScript }
+    var mayShowDialog: Bool { isBrowser || hasReferer || isNavigationOrScript }
 
     /// Records a header field if it is relevant to the sender.
     mutating func note(_ name: Span<UInt8>, _ value: Span<UInt8>) {
@@ -115,12 +117,12 @@ package struct RequestSource: Equatable, Sendable {
             isBrowser = true
             // No browser sends two, so neither counts.
             origin = origin == nil ? String(copying: value) : "null"
-        case 7 where name.isEqualIgnoringCase("referer"):
-            isBrowser = true
         case 14 where name.isEqualIgnoringCase("sec-fetch-site"):
             isBrowser = true
             // "none" is the address bar.
             if !value.isEqual(to: "same-origin"), !value.isEqual(to: "none") { isCrossOrigin = true }
+        case 7 where name.isEqualIgnoringCase("referer"):
+            hasReferer = true
         case 16 where name.isEqualIgnoringCase("x-requested-with"),
             25 where name.isEqualIgnoringCase("upgrade-insecure-requests"):
             isNavigationOrScript = true

@@ -16,7 +16,12 @@ package struct HTTPAnswer: Sendable {
         self.body = body
     }
 
-    package var text: String { String(decoding: body, as: UTF8.self) }
+    /// The body, without the newline that follows a JSON object of the native API. A folder's newline is kept.
+    package var text: String {
+        let isObject = headers["content-type"] == "application/json" && headers["vik-index"] == nil
+        let hasNewline = isObject && headers["content-length"] != nil && body.last == UInt8(ascii: "\n")
+        return String(decoding: body.dropLast(hasNewline ? 1 : 0), as: UTF8.self)
+    }
 
     /// The body as a JSON object; empty if it is not one.
     package var json: [String: Any] {

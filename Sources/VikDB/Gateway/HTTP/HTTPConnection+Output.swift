@@ -173,8 +173,9 @@ extension HTTPConnection {
         finishRequest()
     }
 
-    private func encoded(_ response: Response, _ framing: ResponseFraming) -> ByteBuffer {
-        response.encoded(framing, loop.commonFields, allowing: current.allowedOrigin)
+    private func encoded(_ response: consuming Response, _ framing: ResponseFraming) -> ByteBuffer {
+        response.endsWithNewline = current.dialect.endsJSONWithNewline && response.isWholeJSON
+        return response.encoded(framing, loop.commonFields, allowing: current.allowedOrigin)
     }
 
     /// Sends part of a response, and requests the next part once the kernel has accepted this one.

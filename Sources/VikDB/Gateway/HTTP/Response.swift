@@ -40,6 +40,8 @@ package struct Response {
     var expiration: Expiration?
     var content = Content.json
     var extent = Extent.whole
+    /// Whether a newline is sent after the body. It is not part of ``body``, which would have to be copied for it.
+    var endsWithNewline: Bool = false
     /// The body, as the readable bytes.
     package var body: ByteBuffer
 
@@ -91,6 +93,16 @@ package struct Response {
         body = json.bytes
     }
 
+    /// Whether the body is one JSON object that this node has written: no folder, value, file or stream.
+    var isWholeJSON: Bool {
+        switch content {
+        case .json, .secret: status.hasBody && extent == .whole
+        case .text, .document, .bytes, .folder, .backup, .changes: false
+        }
+    }
+
+    private var contentLength: Int { body.readableBytes + (endsWithNewline ? 1 : 0) }
+
     private var isFolder: Bool { if case .folder = content { true } else { false } }
 
     /// Whether many clients may get this body, and it is too large to be copied for each.
@@ -106,11 +118,13 @@ package struct Response {
         return withUnsafeTemporaryAllocation(byteCount: headBytes, alignment: 1) { memory in
             var head = TextWriter(memory)
             writeHead(to: &head, framing, common, allowing: origin)
-            let count = head.written.count + (framing.omitsBody ? 0 : body.readableBytes)
+            let count = head.written.count + (framing.omitsBody ? 0 : contentLength)
             var bytes = ByteBufferAllocator().buffer(capacity: count)
             bytes.writeText(atMost: count) { text in
                 text.write(bytes: head.written)
-                if !framing.omitsBody { body.withUnsafeReadableBytes { text.write(bytes: $0) } }
+                guard !framing.omitsBody else { return }
+                body.withUnsafeReadableBytes { text.write(bytes: $0) }
+                if endsWithNewline { text.write("\n") }
             }
             return bytes
         }
@@ -138,7 +152,7 @@ package struct Response {
         if let allow { head.write(string: "Allow: \(allow)\r\n") }
         if let location { head.write(string: "Location: \(location)\r\n") }
         if let origin { writeCrossOriginFields(to: &head, for: origin) }
-        if status.hasBody, extent == .whole { head.writeField("Content-Length", UInt64(body.readableBytes)) }
+        if status.hasBody, extent == .whole { head.writeField("Content-Length", UInt64(contentLength)) }
         if status.hasBody, extent == .chunked { head.write("Transfer-Encoding: chunked\r\n") }
         head.write("\r\n")
     }

@@ -22,7 +22,7 @@ struct MembersCommand: RemoteCommand {
 
     func run(_ db: VikClient) async throws {
         let request = APIRequest(.get, "/cluster/members")
-        if format.isJSON { return try StandardOutput.write(line: String(buffer: await db.send(request))) }
+        if format.isJSON { return try StandardOutput.write(line: await db.send(request).jsonLine) }
         for member in try await db.send(request, for: MemberListResponse.self).members.sorted() {
             let name = member.nodeId.isEmpty ? member.address : member.nodeId
             try StandardOutput.write(line: LogText.escaped(name))

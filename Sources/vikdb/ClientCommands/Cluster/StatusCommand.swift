@@ -26,7 +26,7 @@ struct StatusCommand: RemoteCommand {
     func run(_ db: VikClient) async throws {
         if format.isJSON {
             let response = try await db.send(APIRequest(.get, "/cluster/status"))
-            return try StandardOutput.write(line: String(buffer: response))
+            return try StandardOutput.write(line: response.jsonLine)
         }
         let first = try await db.anyReport()
         let isServing = !first.replication || first.leaderId != nil

@@ -36,7 +36,7 @@ struct VerifyCommand: RemoteCommand {
     func run(_ db: VikClient) async throws {
         let (overview, response) = try await result(from: try await start(db), db)
         StandardError.clearProgress()
-        try StandardOutput.write(line: format.isJSON ? String(buffer: response) : overview.table.text)
+        try StandardOutput.write(line: format.isJSON ? response.jsonLine : overview.table.text)
         for sentence in overview.details { StandardError.warn(Self.name, sentence) }
         if overview.result == "passed" { return }
         guard overview.result == "failed" else {

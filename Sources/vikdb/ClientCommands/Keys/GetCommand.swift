@@ -50,7 +50,7 @@ struct GetCommand: RemoteCommand {
         let notFound = CommandFailure("key not found", status: ClusterStatus.notFound)
         if output == .json {
             guard let body = try await responseBody(for: key, db) else { throw notFound }
-            return try StandardOutput.write(line: String(buffer: body))
+            return try StandardOutput.write(line: body.jsonLine)
         }
         guard let value = try await entry(for: key, db)?.value.data else { throw notFound }
         switch output {

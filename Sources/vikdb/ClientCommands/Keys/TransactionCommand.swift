@@ -97,7 +97,7 @@ struct TransactionCommand: RemoteCommand {
             for operation in script.otherwise { operation.add(to: &$0) }
         }
         if output == .json {
-            try StandardOutput.write(line: String(buffer: outcome.json))
+            try StandardOutput.write(line: outcome.json.jsonLine)
         } else {
             try print(outcome, of: outcome.succeeded ? script.then : script.otherwise)
         }

@@ -143,7 +143,8 @@ final class HTTPWatcher {
                 return reconnect()
             }
             let lines = (position..<max(position, id)).compactMap { expectedLine(at: $0 + 1) }
-            guard id >= position, response.body.hasSuffix(#""events":[\#(lines.joined(separator: ","))]}"#) else {
+            let ending = #""events":[\#(lines.joined(separator: ","))]}"# + "\n"
+            guard id >= position, response.body.hasSuffix(ending) else {
                 return workload.fail(call, response, "instead of \(lines)")
             }
             simulation.coverage[.polledChanges] += lines.count

@@ -135,11 +135,11 @@ final class HTTPWriter {
                 return
             }
             simulation.coverage[.httpReplays] += 1
-            let marker = #","replayed":true}"#
+            let marker = #","replayed":true}"# + "\n"
             // A replay omits what the transaction read, which is always a missing key.
             let body = original.body.replacing(
                 #""value":null,"version":0,"created":0,"writes":0"#, with: #""omitted":true"#)
-            let expected = body.hasSuffix(marker) ? body : body.dropLast() + marker
+            let expected = body.hasSuffix(marker) ? body : body.dropLast("}\n".count) + marker
             if response.status != original.status || response.body != expected {
                 workload.fail(write.request, response, "as the replay of \(original.body)")
             }

@@ -87,7 +87,7 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
         answers = ResponseMemory(limit: options.maxUnsentBytes)
         pages = PageQueue(limit: options.maxPages)
         sharedReads = SharedReads(eventLoop: eventLoop, service: service, maxFolders: options.maxPages)
-        feed = ChangeFeed(eventLoop: eventLoop, service: service, options)
+        feed = ChangeFeed(eventLoop: eventLoop, service: service, budget: budget.watchers, options)
         turns = TurnScheduler(eventLoop: eventLoop, service: service)
     }
 

@@ -11,12 +11,12 @@ import VikNetwork
 /// until its request has been read, so any client may connect to the reserve, and gets a 503 if its request is not a
 /// probe. Part of the reserve is set aside for the admin listener.
 package final class ConnectionBudget: Sendable {
-    /// Represents a connection in the budget.
+    /// Represents a connection in this budget, or a watcher in a ``WatcherBudget``.
     package final class Seat: Hashable, Sendable {
         let source: SourceAddress
-        fileprivate let evict: @Sendable (Seat) -> Void
+        let evict: @Sendable (Seat) -> Void
 
-        /// - Parameter evict: called once if this connection is evicted, on the evicting connection's thread.
+        /// - Parameter evict: called once if its holder is evicted, on the evicting connection's thread.
         package init(of source: SourceAddress, evict: @escaping @Sendable (Seat) -> Void) {
             self.source = source
             self.evict = evict
@@ -40,11 +40,14 @@ package final class ConnectionBudget: Sendable {
 
     /// The size of the general pool (`-max-connections`).
     let maxConnections: Int
+    /// The limit on those connections that watch.
+    let watchers: WatcherBudget
     private let reserve: Int
     private let state: Mutex<State>
 
     package init(maxConnections: Int) {
         self.maxConnections = maxConnections
+        watchers = WatcherBudget(maxConnections: maxConnections)
         reserve = Self.reserve(for: maxConnections)
         state = Mutex(State(general: Quota(limit: maxConnections)))
     }

@@ -19,7 +19,7 @@ extension ChangeFeed {
         cache.evict(unusedSince: now - Self.cacheTime)
         if now.isMultiple(of: Self.retryInterval) { listings.retryDeferred() }
         dropEndedWatchers()
-        if watcherQuota.total > 0 { checkWatchers() }
+        if watcherCount > 0 { checkWatchers() }
         run()
     }
 
@@ -27,7 +27,7 @@ extension ChangeFeed {
     /// only as it advances, which it does not while its reads hang.
     private func dropEndedWatchers() {
         let queued = catchUps.count + listings.count + previousValues.count
-        guard queued > 2 * watcherQuota.total else { return }
+        guard queued > 2 * watcherCount else { return }
         catchUps.removeAll(where: \.isOver)
         listings.removeAll(where: \.isOver)
         previousValues.removeAll(where: \.isOver)

@@ -46,6 +46,7 @@ final class ChangeFeed {
 
     let eventLoop: any EventLoop
     let service: any KeyValueService
+    private let budget: WatcherBudget
     private let cutoffs: any HistoryCutoffSource
     var sink: ReplySink<ReadOutcome>?
     var reads: [UInt64: Read] = [:]
@@ -59,7 +60,7 @@ final class ChangeFeed {
     /// By connection slot.
     var subscriptions: [Subscription?] = []
     var pollDeadlines = SlotTimers()
-    var watcherQuota: Quota<Int>
+    private(set) var watcherCount: Int = 0
     var index = FilterIndex<Subscription>()
     var memory: WatchMemory
     var cache: WindowCache
@@ -74,13 +75,13 @@ final class ChangeFeed {
     var node = ServingNode()
     var confirmation = FeedConfirmation()
 
-    init(eventLoop: any EventLoop, service: any KeyValueService, _ options: GatewayOptions) {
+    init(eventLoop: any EventLoop, service: any KeyValueService, budget: WatcherBudget, _ options: GatewayOptions) {
         self.eventLoop = eventLoop
         self.service = service
         cutoffs = service.cutoffs
-        // Leave connections for other requests.
-        watcherQuota = Quota(limit: max(1, options.maxConnections / 4 * 3 / options.sharingLoops))
-        memory = WatchMemory(limit: options.maxUnsentBytes, maxWatchers: watcherQuota.limit)
+        self.budget = budget
+        // All of the node's watchers may be on this loop.
+        memory = WatchMemory(limit: options.maxUnsentBytes, maxWatchers: budget.maxWatchers)
         cache = WindowCache(maxBytes: memory.cacheBytes)
     }
 
@@ -89,7 +90,7 @@ final class ChangeFeed {
 
     var usage: FeedUsage {
         FeedUsage(
-            watchers: watcherQuota.total, bytes: cache.bytes + memory.unsentBytes,
+            watchers: watcherCount, bytes: cache.bytes + memory.unsentBytes,
             items: index.count + scheduler.jobs.count + catchUps.count + listings.count + previousValues.count,
             longestTurn: scheduler.longestTurn)
     }
@@ -104,14 +105,13 @@ final class ChangeFeed {
         _ request: WatchRequest, for connection: any WatcherConnection, slot: Int, of source: SourceAddress
     ) throws(HTTPFailure) {
         guard !isClosed else { throw .tryAgain(.notReady, "the node is stopping") }
-        if watcherQuota.total == 0 { confirmation.restartTimeout(at: now) }
-        guard let displaced = watcherQuota.take(1, for: slot, of: source) else {
-            throw .tryAgain(.overloaded, "too many watchers")
+        let seat = WatcherBudget.Seat(of: source) { [feed = NIOLoopBound(self, eventLoop: eventLoop)] seat in
+            feed.eventLoop.execute { feed.value.evict(seat, slot: slot) }
         }
-        for slot in displaced {
-            if let evicted = subscriptions[slot] { end(evicted, .unavailable) }
-        }
-        let subscription = Subscription(request, connection, slot: slot, now: now)
+        guard budget.take(seat) else { throw .tryAgain(.overloaded, "too many watchers") }
+        if watcherCount == 0 { confirmation.restartTimeout(at: now) }
+        watcherCount += 1
+        let subscription = Subscription(request, connection, slot: slot, seat: seat, now: now)
         while subscriptions.count <= slot { subscriptions.append(nil) }
         subscriptions[slot] = subscription
         pollDeadlines.set(slot, to: request.wait.map { now + $0 } ?? .never)
@@ -120,15 +120,22 @@ final class ChangeFeed {
         serve(subscription)
     }
 
+    /// Ends a watch whose place another client has taken, unless it has ended meanwhile.
+    private func evict(_ seat: WatcherBudget.Seat, slot: Int) {
+        guard let subscription = subscriptions[slot], subscription.seat == seat else { return }
+        end(subscription, .unavailable)
+    }
+
     /// Removes a watcher whose connection has closed or has received its response.
     func remove(_ slot: Int) {
         guard has(slot), let subscription = subscriptions[slot].take() else { return }
         if case .socket(let bytes) = subscription.wait { memory.unsentBytes -= bytes }
         subscription.wait = .over
-        watcherQuota.remove(slot)
+        budget.release(subscription.seat)
+        watcherCount -= 1
         service.gatewayMetrics.observeWatchers(-1)
         // Pending reads keep their own reference to the sink.
-        if watcherQuota.total == 0 {
+        if watcherCount == 0 {
             tail.stop()
             sink = nil
         }

@@ -18,6 +18,7 @@ final class Subscription {
     let connection: any WatcherConnection
     /// The connection's slot.
     let slot: Int
+    let seat: WatcherBudget.Seat
     var wait = Wait.service
     /// Set once the node has caught up for this watch. Until then it may not know the watch's token.
     var hasStarted = false
@@ -26,10 +27,14 @@ final class Subscription {
     /// The tick of its last part, or of its start.
     var activeAt: GatewayInstant
 
-    init(_ request: WatchRequest, _ connection: any WatcherConnection, slot: Int, now: GatewayInstant) {
+    init(
+        _ request: WatchRequest, _ connection: any WatcherConnection, slot: Int, seat: WatcherBudget.Seat,
+        now: GatewayInstant
+    ) {
         watcher = Watcher(request)
         self.connection = connection
         self.slot = slot
+        self.seat = seat
         activeAt = now
     }
 

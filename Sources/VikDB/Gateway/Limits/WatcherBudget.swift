@@ -1,0 +1,31 @@
+import Synchronization
+import VikNetwork
+
+/// Allocates places to watchers across all of a node's listeners and event loops. Thread-safe.
+///
+/// When all places are taken, a new watcher evicts the oldest one of the client that has the most, unless that is its
+/// own client (``Quota``).
+final class WatcherBudget: Sendable {
+    typealias Seat = ConnectionBudget.Seat
+
+    let maxWatchers: Int
+    private let quota: Mutex<Quota<Seat>>
+
+    /// Leaves a quarter of the connections for other requests.
+    init(maxConnections: Int) {
+        maxWatchers = max(1, maxConnections / 4 * 3)
+        quota = Mutex(Quota(limit: maxWatchers))
+    }
+
+    /// Takes a place until ``release(_:)``. Returns false if none is available.
+    func take(_ seat: Seat) -> Bool {
+        guard let displaced = quota.withLock({ $0.take(1, for: seat, of: seat.source) }) else { return false }
+        for other in displaced { other.evict(other) }
+        return true
+    }
+
+    /// Does nothing if the watcher was evicted.
+    func release(_ seat: Seat) {
+        quota.withLock { _ = $0.remove(seat) }
+    }
+}

@@ -72,6 +72,12 @@ package struct GatewayOptions: Sendable, Equatable {
     /// How many range pages the node reads concurrently per event loop: enough to fill half of the response memory.
     /// Further pages are queued.
     var maxPages: Int { max(1, maxUnsentBytes / 2 / limits.maxRangeBytes) }
+    /// The size of the largest response to a range on etcd's routes. It is a quarter of the memory of all loops, so
+    /// that it does not depend on the number of threads. With four loops, one's share must also hold the response's head.
+    package var maxEtcdRangeBytes: Int {
+        min(maxUnsentBytes * sharingLoops / 4, maxUnsentBytes - Self.responseOverheadBytes)
+    }
+    private static let responseOverheadBytes: Int = 4 << 10
     /// The limit, in bytes, on requests queued behind the current one. Reading pauses at the first queued request, so
     /// only a half-closed connection reaches this limit: the kernel then delivers everything it has buffered.
     static let maxUnparsedBytes = 64 << 20
@@ -171,7 +177,7 @@ package struct GatewayLimits: Sendable, Equatable {
         2 * Base64.encodedCount(maxBatchBytes) + maxBatchPairs * 2 * 8 + Self.bodySlackBytes
     }
     /// Largest body of a transaction, in bytes: as for a batch, with the names of all fields.
-    var maxTransactionBodyBytes: Int {
+    package var maxTransactionBodyBytes: Int {
         2 * Base64.encodedCount(maxBatchBytes) + maxTransactionOperations * 256 + Self.bodySlackBytes
     }
     /// Largest body of a range request, in bytes: two keys.

@@ -155,7 +155,7 @@ extension NodeSettings {
     /// More HTTP loops than this would only wait for the node's single loop.
     private static let maxDefaultHTTPThreads = 4
     /// The other cores are for the node's loop, its lanes and the kernel.
-    private static let coresPerHTTPThread = 4
+    private static let coresPerHTTPThread = 2
 
     /// Chooses the number of HTTP threads for this many cores, and divides the memory limits of one thread among them.
     package mutating func deriveHTTPThreads(cores: Int) {

@@ -135,8 +135,7 @@ private final class EtcdRangeScan {
             returned += 1
         }
         count += page.count
-        // This is a quarter of the memory of all loops, so that it does not depend on the number of threads.
-        let maxBytes = context.host.options.maxUnsentBytes * context.host.options.sharingLoops / 4
+        let maxBytes = context.host.options.maxEtcdRangeBytes
         guard json.bytes.readableBytes <= maxBytes else {
             throw .etcd(
                 .resourceExhausted,

@@ -10,11 +10,11 @@ struct FolderObject: Sendable {
 }
 
 /// Writes keys and values as the line that `vikdb watch -state` prints.
-struct FolderEncoder: Sendable {
+package struct FolderEncoder: Sendable {
     static let maxKeys: Int = 10_000
     /// Of keys and values.
     static let maxBytes: Int = 8 << 20
-    private static let maxEncodedBytes: Int = 3 * maxBytes
+    package static let maxEncodedBytes: Int = 3 * maxBytes
     /// For each key.
     private static let punctuationBytes: Int = 6
     private static let advice: String = "read it with /kv/range"

@@ -29,7 +29,7 @@ struct APIFlags: ParsableArguments {
         name: .both("http-threads"),
         help: .value(
             "count",
-            "Number of HTTP threads. By default there is one for every four cores, up to four, and they share "
+            "Number of HTTP threads. By default there is one for every two cores, up to four, and they share "
                 + "one -max-body-memory and -max-answer-memory. From 1 to 64.", default: "automatic"),
         transform: ThreadCount.parser(max: 64))
     var httpThreads: ThreadCount?

@@ -97,6 +97,7 @@ struct ListHistoryCommand: RemoteCommand {
             StandardError.warn("history", "this node is too old to list touches")
         }
         if lastKey == nil, selection.key != nil {
+            FolderHint.warn(about: try selection.bytes(), as: "history")
             throw CommandFailure("no changes to this key in history", status: ClusterStatus.notFound)
         }
     }

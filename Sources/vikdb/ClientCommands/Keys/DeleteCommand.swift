@@ -42,7 +42,9 @@ struct DeleteCommand: RemoteCommand {
 
     func run(_ db: VikClient) async throws {
         guard let prefix else {
-            try await repetition.apply(to: db).delete(keys.key(key ?? ""), if: condition.preconditions.first)
+            let key: Data = try keys.key(key ?? "")
+            FolderHint.warn(about: key, as: "delete")
+            try await repetition.apply(to: db).delete(key, if: condition.preconditions.first)
             return
         }
         let bytes = try keys.keyEncoding.bytes(of: prefix)

@@ -47,12 +47,15 @@ struct GetCommand: RemoteCommand {
 
     func run(_ db: VikClient) async throws {
         let key: Data = try keys.key(key)
-        let notFound = CommandFailure("key not found", status: ClusterStatus.notFound)
+        func notFound() -> CommandFailure {
+            FolderHint.warn(about: key, as: "get", suggesting: "scan")
+            return CommandFailure("key not found", status: ClusterStatus.notFound)
+        }
         if output == .json {
-            guard let body = try await responseBody(for: key, db) else { throw notFound }
+            guard let body = try await responseBody(for: key, db) else { throw notFound() }
             return try StandardOutput.write(line: body.jsonLine)
         }
-        guard let value = try await entry(for: key, db)?.value.data else { throw notFound }
+        guard let value = try await entry(for: key, db)?.value.data else { throw notFound() }
         switch output {
         case .raw: try StandardOutput.write(value)
         // Values are escaped only on a terminal, where control characters could spoof other output.
@@ -63,11 +66,15 @@ struct GetCommand: RemoteCommand {
 
     private var consistency: VikClient.Consistency { stale ? .stale : .linearizable }
 
-    /// The node's JSON response, as it was sent.
+    /// The node's JSON response, as it was sent; nil if the key is missing.
     private func responseBody(for key: Data, _ db: VikClient) async throws -> ByteBuffer? {
         if let wait { return try await db.body(of: key, waitingUpTo: wait) }
-        if let at { return try await db.send(.get(key, consistency, at: at)) }
-        return try await db.send(.get(key, consistency))
+        do {
+            if let at { return try await db.send(.get(key, consistency, at: at)) }
+            return try await db.send(.get(key, consistency))
+        } catch let error as VikError where error.code == .keyNotFound {
+            return nil
+        }
     }
 
     private func entry(for key: Data, _ db: VikClient) async throws -> VikClient.Entry? {

@@ -44,6 +44,12 @@ struct TouchCommand: RemoteCommand {
     }
 
     func run(_ db: VikClient) async throws {
-        try await db.touch(keys.key(key), expiresAfter: ttl, version: version.map(UInt64.init))
+        let key: Data = try keys.key(key)
+        do {
+            try await db.touch(key, expiresAfter: ttl, version: version.map(UInt64.init))
+        } catch let error as VikError where error.code == .keyNotFound {
+            FolderHint.warn(about: key, as: "touch", suggesting: "scan")
+            throw error
+        }
     }
 }

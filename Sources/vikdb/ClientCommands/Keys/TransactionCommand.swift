@@ -88,6 +88,7 @@ struct TransactionCommand: RemoteCommand {
                 status: ClusterStatus.rejected)
         }
         for warning in script.warnings { StandardError.warn("txn", warning) }
+        for case .delete(let key) in script.then + script.otherwise { FolderHint.warn(aboutDeletionOf: key) }
         if output == .raw {
             StandardError.warn("txn", "-output raw is not supported here, so values are printed as text")
         }

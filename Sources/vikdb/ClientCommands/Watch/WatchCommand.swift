@@ -157,6 +157,7 @@ struct WatchCommand: RemoteCommand {
             throw CommandFailure("-since has an invalid cluster id after the @", status: ClusterStatus.rejected)
         }
         let bytes = try keys.keyEncoding.bytes(of: key ?? prefix ?? "")
+        if key != nil { FolderHint.warn(aboutWatchOf: bytes) }
         let watch = key == nil ? db.watch(prefix: bytes, after: position) : db.watch(key: bytes, after: position)
         return keysOnly ? watch.keysOnly() : watch
     }

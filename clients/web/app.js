@@ -65,7 +65,11 @@ const access = new Access(() => {
 });
 
 byId('add-member').addEventListener('click', addMember);
-byId('new-key').addEventListener('click', () => editor.open());
+byId('new-key').addEventListener('click', () => {
+    // The list may show the keys that begin with a part of a name.
+    const folder = keys.prefix.slice(0, keys.prefix.lastIndexOf('/'.charCodeAt(0)) + 1);
+    editor.open(undefined, folder);
+});
 addEventListener('hashchange', followURL);
 followURL();
 if (!currentAddress()) keys.list(keys.prefix);

@@ -74,8 +74,8 @@ export class Editor {
         this.#show(empty, missing);
     }
 
-    /** Shows `key`, or an empty form for a new key if none is given. */
-    async open(key = empty) {
+    /** Shows `key`, or a form for a new key in `folder` if none is given. */
+    async open(key = empty, folder = empty) {
         this.#wanted = key;
         let stored = missing;
         try {
@@ -92,10 +92,17 @@ export class Editor {
         if (!this.#mayDrop()) return;
         byId('editor').hidden = false;
         this.#show(key, stored);
-        if (key.length === 0) byId('key').focus();
-        else notify(byId('notice'), stored === missing ? 'Key not found. Save to create it.' : caveat().trim());
+        if (key.length === 0) {
+            byId('key').value = escaped(folder);
+            byId('key').focus();
+        } else {
+            notify(byId('notice'), stored === missing ? 'Key not found. Save to create it.' : caveat().trim());
+        }
         // On a phone the editor is below the list.
-        if (byId('editor').getBoundingClientRect().top > innerHeight) byId('editor').scrollIntoView();
+        const isBelowList = byId('editor').getBoundingClientRect().top >= byId('list').getBoundingClientRect().bottom;
+        const isValueHidden = byId('value').getBoundingClientRect().bottom > innerHeight;
+        const isEditorHidden = byId('editor').getBoundingClientRect().top > innerHeight;
+        if (isEditorHidden || (isBelowList && isValueHidden)) byId('editor').scrollIntoView();
     }
 
     /** Lists the versions of the open key. Only permanent ones can be restored, and they stay permanent. */

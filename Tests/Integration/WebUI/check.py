@@ -22,6 +22,8 @@ import traceback
 from functools import partial
 
 import copies
+import cross_site
+import editor
 import history
 import layout
 import leases
@@ -393,9 +395,9 @@ def check(options, page, cluster):
         report(page, survives_its_node, cluster)
         report(page, fits_a_phone, cluster, options.images)
     page.browser.resize(*DESKTOP)
-    for step in values.STEPS + undo.STEPS:
+    for step in cross_site.STEPS + editor.STEPS + values.STEPS + undo.STEPS:
         report(page, step, cluster)
-    for prefix in ("undo", "values"):
+    for prefix in ("editor", "undo", "values"):
         target = f"/kv/range?prefix={prefix}/"
         while target:
             target = json.loads(cluster.wait_for_leader().request("DELETE", target)).get("next_path")

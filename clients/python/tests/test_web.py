@@ -66,6 +66,21 @@ def test_greenlets_share_blocks_without_seeing_an_event_loop(cluster, key, progr
     assert program(source, key, *cluster.endpoints).finish().split() == ["True", "True"]
 
 
+def test_closing_a_client_leaves_the_sockets_of_its_thread_to_that_thread(cluster, program):
+    source = """
+        import sys, threading, vikdb
+        from vikdb._connection import Connection
+        db = vikdb.Client(sys.argv[1:], timeout=60)
+        with db.lease(ttl=600):
+            close = Connection.close
+            closers = []
+            Connection.close = lambda self: (closers.append(threading.current_thread().name), close(self))
+            db.close()
+            print(closers.count("MainThread"))
+        """
+    assert program(source, *cluster.endpoints).finish() == "0"
+
+
 @pytest.mark.real_time
 def test_a_greenlet_that_never_yields_keeps_its_lock(cluster, key, program):
     source = """

@@ -63,8 +63,8 @@ class Session:
                 watch._stop()
         for threads in (self.background, self.renewals, self.key_checks):
             threads.close(waits=self._is_blocking)
+        # A `Client`'s thread closes the connections of `block_router` itself, as gevent requires.
         self.router.close()
-        self.block_router.close()
         if _sandbox.current:
             _sandbox.current.close_stand_in(self)
 

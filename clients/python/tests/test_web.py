@@ -70,6 +70,7 @@ def test_closing_a_client_leaves_the_sockets_of_its_thread_to_that_thread(cluste
     source = """
         import sys, threading, vikdb
         from vikdb._connection import Connection
+        vikdb._keeper.REVOCATION_TIME = 60
         db = vikdb.Client(sys.argv[1:], timeout=60)
         with db.lease(ttl=600):
             close = Connection.close
@@ -79,6 +80,19 @@ def test_closing_a_client_leaves_the_sockets_of_its_thread_to_that_thread(cluste
             print(closers.count("MainThread"))
         """
     assert program(source, *cluster.endpoints).finish() == "0"
+
+
+def test_blocks_never_take_the_global_mutex_of_asyncio_which_gevent_patches(cluster, key, program):
+    source = """
+        import asyncio.mixins, sys, vikdb
+        # Otherwise a pause of the machine during a revocation would print a warning.
+        vikdb._keeper.REVOCATION_TIME = 60
+        key = sys.argv[1]
+        with asyncio.mixins._global_lock, vikdb.Client(sys.argv[2:], timeout=60) as db:
+            with db.mirror(key), db.register(key + "/up", ""), db.lock(key + "/lock") as lock:
+                print(lock.held)
+        """
+    assert program(source, key, *cluster.endpoints).finish() == "True"
 
 
 @pytest.mark.real_time

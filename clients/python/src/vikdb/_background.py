@@ -14,7 +14,7 @@ from typing import Any, Generic, TypeVar
 
 from ._clock import now
 from ._errors import Unavailable
-from ._runtime import wait_for_event
+from ._runtime import LoopEvent, wait_for_event
 from ._threads import start_real_thread, unpatched, uses_gevent
 
 IDLE_TIME = 5.0
@@ -37,7 +37,7 @@ class LoopThread(Generic[K, V]):
         self.is_over = False
         self._used_at = now()
         self._close_connections = close_connections
-        self._has_news = asyncio.Event()
+        self._has_news = LoopEvent()
         try:
             self._loop = BackgroundLoop()
         except OSError as error:

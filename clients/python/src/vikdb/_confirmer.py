@@ -18,7 +18,7 @@ from ._connection import has_spare_descriptor
 from ._errors import AccessDenied, Error, LeaseLost
 from ._retry import MAX_SILENCE
 from ._router import Router
-from ._runtime import SilenceReportingRuntime, wait_for_event
+from ._runtime import LoopEvent, SilenceReportingRuntime, wait_for_event
 from ._schedule import GIVE_UP, Batch, Claim, S, Schedule
 from ._threads import uses_gevent
 
@@ -111,7 +111,7 @@ class Confirmers(OnDemand[Confirmer[S]]):
     @contextlib.contextmanager
     def confirming(self, claim: Claim[S]) -> Iterator[Callable[[], Coroutine[Any, Any, NoReturn]]]:
         """Yields a function that raises LeaseLost once the claim is lost."""
-        is_lost = asyncio.Event()
+        is_lost = LoopEvent()
 
         async def wait_for_loss() -> NoReturn:
             # It watches the deadline too, since a finalizer can hold up any thread.

@@ -15,7 +15,7 @@ from ._messages import Request, encode
 from ._monitor import MAX_REJECTIONS
 from ._retry import Backoff
 from ._router import Router
-from ._runtime import race
+from ._runtime import LoopEvent, race
 from ._schedule import Claim, Policy
 from ._types import Entry
 from ._watch_reader import WatchReader
@@ -35,7 +35,7 @@ class KeyChecker(Confirmer[Entry]):
     name = "vikdb key checks"
 
     def __init__(self, router: Router) -> None:
-        self._has_new_keys = asyncio.Event()
+        self._has_new_keys = LoopEvent()
         self._warning = WarnOnce("the keys of held locks cannot be watched")
         # Reads move on when they are merely slow, which must not send the client's other calls to a frozen node.
         super().__init__(router.branch(route=router.route.copy()))

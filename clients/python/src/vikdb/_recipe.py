@@ -19,7 +19,7 @@ from ._background import BackgroundLoop, LoopThread, OnDemand, call_on
 from ._errors import Error
 from ._operations import Operations
 from ._router import Router
-from ._runtime import race
+from ._runtime import LoopEvent, race
 from ._threads import Waiters
 from ._turnstile import Lane
 
@@ -179,7 +179,7 @@ class ThreadHost(Host[R]):
         self._waiters = Waiters()
         # Each side sets this or `_is_stopping` and then reads the other, so the work never begins or is told to stop.
         self._loop: asyncio.AbstractEventLoop | None = None
-        self._stop_requested = asyncio.Event()
+        self._stop_requested = LoopEvent()
         self._has_ended = False
         self._exit_guard: object = None
 

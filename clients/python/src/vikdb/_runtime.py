@@ -96,6 +96,17 @@ async def _wait_for_socket(sock: socket.socket, seconds: float, writing: bool) -
         remove(descriptor)
 
 
+class LoopEvent(asyncio.Event):
+    """An event for one of the client's own threads.
+
+    The first wait for a plain `asyncio.Event` takes a global mutex to record the loop. gevent patches that mutex, and
+    two real threads that meet at it can then hang for ever.
+    """
+
+    def _get_loop(self) -> asyncio.AbstractEventLoop:
+        return asyncio.get_running_loop()
+
+
 async def wait_for_event(event: asyncio.Event, seconds: float) -> None:
     """Waits for at most this long, and leaves the event cleared. The caller must be its only waiter."""
     timer = asyncio.get_running_loop().call_later(seconds, event.set)

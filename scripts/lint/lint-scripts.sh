@@ -66,6 +66,12 @@ MYPYPATH=clients/python/src "$tools/bin/mypy" --cache-dir "$tools/cache" --no-er
 "$tools/bin/ruff" format --quiet --no-cache --diff clients/python || status=1
 "$tools/bin/mypy" --cache-dir "$tools/client-cache" --no-error-summary --config-file clients/python/pyproject.toml \
     clients/python/src || status=1
+# Users paste the examples of its README into typed programs.
+rm -rf "$tools/readme" && mkdir "$tools/readme"
+awk -v folder="$tools/readme" '/^```/ { count += is_code = $0 == "```python"; next }
+    is_code { print >(folder "/example" count ".py") }' clients/python/README.md
+MYPYPATH=clients/python/src "$tools/bin/mypy" --cache-dir "$tools/cache" --no-error-summary --follow-imports silent \
+    --check-untyped-defs "$tools/readme" || status=1
 
 DENO_DIR=$tools/deno DENO_NO_UPDATE_CHECK=1 "$tools/bin/deno" lint --quiet --compact --no-config \
     --rules-include=eqeqeq,no-eval,no-throw-literal "${javascript[@]}" || status=1

@@ -17,7 +17,7 @@ import vikdb
 
 README = (REPOSITORY / "clients/python/README.md").read_text(encoding="utf-8")
 EXAMPLES = re.findall(r"```python\n(.*?)```", README, re.DOTALL)
-(SERVICE,) = [example for example in EXAMPLES if "while True" in example]
+(SERVICE,) = [example for example in EXAMPLES if "while not stopping" in example]
 (TEST,) = [example for example in EXAMPLES if example.startswith("def test_")]
 SCRIPTS = [example for example in EXAMPLES if example not in (SERVICE, TEST)]
 
@@ -43,6 +43,18 @@ def test_the_example_service_follows_its_configuration_and_leads_again_after_a_l
     eventually(lambda: int(service.read_line().split()[0]) > int(fence))
     service.interrupt()
     assert service.finish().endswith("KeyboardInterrupt")
+    assert list(db.scan("services/")) == []
+
+
+def test_the_example_service_stops_at_sigterm_whether_it_leads_or_not(db, program):
+    leader = program(SERVICE)
+    leader.read_line()
+    standby = program(SERVICE)
+    eventually(lambda: len(list(db.scan("services/"))) == 2)
+    for service in (standby, leader):
+        service.process.terminate()
+        service.finish()
+        assert service.process.returncode == 0
     assert list(db.scan("services/")) == []
 
 

@@ -23,7 +23,7 @@ fi
 declare -rA test_programs=(
     [curl]=curl [git]=git [ip]=iproute2 [jq]=jq [nft]=nftables [nginx]=nginx-light [node]=nodejs [openssl]=openssl
     [pkill]=procps [prometheus]=prometheus [python3]=python3 [rclone]=rclone [script]=bsdutils
-    [filefrag]=e2fsprogs [mkfs.xfs]=xfsprogs
+    [filefrag]=e2fsprogs [mkfs.xfs]=xfsprogs [go]=golang-go [javac]=default-jdk-headless
 )
 
 has_program() { PATH=$PATH:/usr/sbin:/sbin command -v "$1" >/dev/null; }
@@ -75,6 +75,7 @@ require_programs git
 case $task in
     lint)
         command -v shellcheck >/dev/null || packages+=(shellcheck)
+        require_programs go javac
         command -v tsc >/dev/null || packages+=(node-typescript)
         python3 -c 'import ensurepip, venv' 2>/dev/null || packages+=(python3-venv)
         ;;

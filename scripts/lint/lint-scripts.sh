@@ -86,6 +86,8 @@ tsc --allowJs --noEmit --strict --noUnusedLocals --skipLibCheck --target es2022 
     --lib es2022,dom,dom.iterable --incremental --tsBuildInfoFile "$tools/tsc-cache" \
     "${javascript_sources[@]}" || status=1
 
+scripts/lint/lint-examples.sh || status=1
+
 # Ruff limits the lines of Python.
 if LC_ALL=C.UTF-8 grep -HnE '^.{121}' "${shell[@]}" "${javascript[@]}" |
     sed -E 's/^([^:]*:[0-9]+):.*/\1: error: more than 120 columns/'; then

@@ -5,7 +5,7 @@ import Testing
 /// A program or a feature of the system that a test uses, and that a machine may lack.
 package enum Prerequisite: String, Sendable {
     // Programs, by their file names. `scripts/prerequisites.sh` has the package of each.
-    case curl, filefrag, git, ip, jq, nft, nginx, node, openssl, pkill, prometheus, python3, rclone, script
+    case curl, filefrag, git, go, ip, javac, jq, nft, nginx, node, openssl, pkill, prometheus, python3, rclone, script
     case mkfsXFS = "mkfs.xfs"
     /// Namespaces for mounts and processes.
     case namespaces
@@ -23,6 +23,8 @@ package enum Prerequisite: String, Sendable {
         switch self {
         case .nginx: "nginx -e stderr -v"
         case .node: "node -e fetch"
+        case .go: "go doc sync/atomic.Uint64"
+        case .javac: "javac --release 17 -version"
         case .namespaces: "unshare --mount --pid --fork --mount-proc mount -t tmpfs none /tmp"
         case .virtualNetwork:
             """
@@ -51,6 +53,8 @@ package enum Prerequisite: String, Sendable {
         switch self {
         case .nginx: "nginx 1.20 or later"
         case .node: "node 18 or later"
+        case .go: "Go 1.19 or later"
+        case .javac: "a JDK for Java 17 or later"
         case .namespaces: "root with mount namespaces"
         case .virtualNetwork: "root with network namespaces"
         case .packetFilter: "access to nftables"

@@ -1,0 +1,192 @@
+import static java.nio.charset.StandardCharsets.UTF_8;
+
+import java.io.IOException;
+import java.net.URI;
+import java.net.URLEncoder;
+import java.net.http.HttpClient;
+import java.net.http.HttpRequest;
+import java.net.http.HttpResponse;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.Scanner;
+import java.util.UUID;
+import java.util.concurrent.ExecutionException;
+import java.util.concurrent.Executors;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.TimeoutException;
+import java.util.concurrent.atomic.AtomicLong;
+import java.util.function.Consumer;
+import java.util.function.Function;
+
+/**
+ * A small VikDB client for Java 17 or later. Several threads may share it. Copy the class without
+ * {@code main} into your program, or run {@code java VikDB.java}: each press of Enter adds 1 to
+ * demo/counter.
+ */
+public final class VikDB {
+  /** How long one attempt may take, because a frozen node never responds. */
+  private static final int ATTEMPT_SECONDS = 3;
+
+  /** How long a request is retried. */
+  private static final int RETRY_SECONDS = 30;
+
+  /** How long a node waits for a folder to change. */
+  private static final int POLL_SECONDS = 10;
+
+  /** A key's value, and its version for a condition. */
+  public record Entry(String value, String etag) {}
+
+  private final HttpClient http =
+      HttpClient.newBuilder().version(HttpClient.Version.HTTP_1_1).build();
+  private final List<String> endpoints;
+  private final String token;
+
+  /** Grows with each failure, and chooses the endpoint. */
+  private final AtomicLong route = new AtomicLong();
+
+  /** The token is empty if the cluster needs none. */
+  public VikDB(List<String> endpoints, String token) {
+    this.endpoints = List.copyOf(endpoints);
+    this.token = token;
+  }
+
+  /** Returns nothing if the key is missing. */
+  public Optional<Entry> get(String key) throws IOException, InterruptedException {
+    var response = send("GET", encode(key), Map.of(), "", 0, 404);
+    if (response.statusCode() == 404) {
+      return Optional.empty();
+    }
+    var etag =
+        response
+            .headers()
+            .firstValue("ETag")
+            .orElseThrow(() -> new IOException("a proxy has dropped the ETag"));
+    return Optional.of(new Entry(response.body(), etag));
+  }
+
+  /** Returns false if the condition, such as {@code Map.of("If-Match", etag)}, does not hold. */
+  public boolean put(String key, String value, Map<String, String> condition)
+      throws IOException, InterruptedException {
+    // All attempts have the same idempotency key, so the cluster applies only one of them.
+    var headers = new HashMap<>(condition);
+    headers.put("Idempotency-Key", UUID.randomUUID().toString());
+    return send("PUT", encode(key), headers, value, 0, 412).statusCode() == 200;
+  }
+
+  /** Replaces a value with the result of {@code change}, and starts over after a conflict. */
+  public String update(String key, Function<Optional<String>, String> change)
+      throws IOException, InterruptedException {
+    while (true) {
+      var entry = get(key);
+      var value = change.apply(entry.map(Entry::value));
+      var condition = entry.map(old -> Map.of("If-Match", old.etag()));
+      if (put(key, value, condition.orElse(Map.of("If-None-Match", "*")))) {
+        return value;
+      }
+    }
+  }
+
+  /**
+   * Calls {@code onChange} with a JSON object of all keys and values under {@code folder/}, now and
+   * after each change, until the thread is interrupted.
+   */
+  public void follow(String folder, Consumer<String> onChange) throws InterruptedException {
+    var path = encode(folder) + "/?wait=" + POLL_SECONDS;
+    Map<String, String> condition = Map.of();
+    while (true) {
+      Optional<String> etag = Optional.empty();
+      try {
+        var response = send("GET", path, condition, "", POLL_SECONDS, 304);
+        etag = response.headers().firstValue("ETag");
+        if (response.statusCode() == 200) {
+          condition = etag.map(tag -> Map.of("If-None-Match", tag)).orElse(Map.of());
+          onChange.accept(response.body().strip());
+        }
+      } catch (IOException error) {
+        System.err.println(error.getMessage());
+      }
+      // Without an ETag, or after an error, the next request would return at once.
+      Thread.sleep(etag.isPresent() ? 0 : 1000);
+    }
+  }
+
+  /** Tries one node after another, until one responds with 200 or the status {@code expected}. */
+  private HttpResponse<String> send(
+      String method,
+      String path,
+      Map<String, String> headers,
+      String body,
+      int waitSeconds,
+      int expected)
+      throws IOException, InterruptedException {
+    long deadline = System.nanoTime() + TimeUnit.SECONDS.toNanos(RETRY_SECONDS);
+    while (true) {
+      long current = route.get();
+      var url = URI.create(endpoints.get((int) (current % endpoints.size())) + "/raw/" + path);
+      var request = HttpRequest.newBuilder(url).header("Vik-Route", Long.toString(current));
+      request.method(method, HttpRequest.BodyPublishers.ofString(body));
+      headers.forEach(request::header);
+      if (!token.isEmpty()) {
+        request.header("Authorization", "Bearer " + token);
+      }
+      // A request's own timeout would not cover the body of the response.
+      var attempt = http.sendAsync(request.build(), HttpResponse.BodyHandlers.ofString());
+      String failure;
+      long pauseMillis = 100;
+      try {
+        var response = attempt.get(ATTEMPT_SECONDS + waitSeconds, TimeUnit.SECONDS);
+        int status = response.statusCode();
+        if (status == 200 || status == expected) {
+          return response;
+        }
+        failure = method + " " + url + ": " + status + " " + response.body().strip();
+        switch (status) {
+          case 429 ->
+              pauseMillis = 1000 * response.headers().firstValueAsLong("Retry-After").orElse(1);
+          case 502, 503, 504 -> route.compareAndSet(current, current + 1);
+          default -> throw new IOException(failure);
+        }
+      } catch (ExecutionException | TimeoutException error) {
+        failure = method + " " + url + ": " + error;
+        route.compareAndSet(current, current + 1);
+      } finally {
+        attempt.cancel(true);
+      }
+      if (System.nanoTime() - deadline > 0) {
+        throw new IOException(
+            "no node could serve it, but a write may have taken effect: " + failure);
+      }
+      Thread.sleep(pauseMillis);
+    }
+  }
+
+  private static String encode(String key) {
+    return URLEncoder.encode(key, UTF_8).replace("+", "%20");
+  }
+
+  public static void main(String[] arguments) throws IOException, InterruptedException {
+    var local = "http://localhost:8080,http://localhost:8082,http://localhost:8084";
+    var endpoints = List.of(System.getenv().getOrDefault("VIKDB_ENDPOINTS", local).split(","));
+    var db = new VikDB(endpoints, System.getenv().getOrDefault("VIKDB_TOKEN", ""));
+
+    db.put("demo/java", "hello", Map.of());
+    System.out.println("demo/java: " + db.get("demo/java").orElseThrow().value());
+
+    var follower = Executors.newSingleThreadExecutor();
+    try (var lines = new Scanner(System.in)) {
+      follower.submit(
+          () -> {
+            db.follow("demo", state -> System.out.println("folder: " + state));
+            return null;
+          });
+      for (; lines.hasNextLine(); lines.nextLine()) {
+        var count = db.update("demo/counter", old -> "" + (Long.parseLong(old.orElse("0")) + 1));
+        System.out.println("counter: " + count);
+      }
+    } finally {
+      follower.shutdownNow();
+    }
+  }
+}

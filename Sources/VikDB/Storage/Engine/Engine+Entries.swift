@@ -36,13 +36,13 @@ extension Engine {
             try command.insert(into: writer.memtable, &writer.gaps)
         }
         writer.appliedBytes += UInt64(Command.dataBytes(in: command.payload, operations: count))
-        writer.stateMachine.clientWrites += UInt64(count)
+        writer.stateMachine.notePlainWrites(count)
         return .applied(operations: count)
     }
 
     private func writeConfiguration(_ entry: Entry, _ writer: inout Writer) {
         let payload = entry.payload
-        writer.stateMachine.level = nil
+        writer.stateMachine.noteNewConfiguration()
         if StateMachine.enablesHistory(payload) { published.withLock { $0.history.isEnabled = true } }
         let key = RecordFormat.configurationKey
         makeRoom(payloadBytes: key.count + payload.readableBytes, operations: 1, &writer)

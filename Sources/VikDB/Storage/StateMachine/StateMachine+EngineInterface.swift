@@ -3,7 +3,7 @@ import VikWire
 
 // Code in the Engine folder uses nothing of the state machine but this file, `RecordFormat`, and:
 //
-// - `PlainCommand`, `evaluate` and its `EntryUpdate`, to apply an entry;
+// - `PlainCommand`, `decode`, `enablesHistory`, `evaluate` and its `EntryUpdate`, to apply an entry;
 // - `loadRecords` and `loadRecordsForMetrics`, for tables that it has opened or installed;
 // - `read` and `historyExtent`, for queries about earlier states.
 //
@@ -29,6 +29,10 @@ extension StateMachine {
 }
 
 extension StateMachine.ApplyState {
+    mutating func notePlainWrites(_ count: Int) { clientWrites += UInt64(count) }
+
+    mutating func noteNewConfiguration() { level = nil }
+
     /// What remains when the tables are replaced.
     var withoutRecords: Self { Self(endedKeys: endedKeys, clientWrites: clientWrites, staleRecords: staleRecords) }
 }

@@ -15,9 +15,11 @@ FOLDERS = ["Sources", "Tests", "clients", "deploy", "docs", "scripts"]
 SKIPPED = ("Tests/Fixtures/", "Tests/VikLintTests/", "clients/swift-example/")
 EXAMPLE_PATHS = ("Sources/hello", "Tests/outages.py")
 
-# A path may follow a variable, as in `$PWD/`, or `../`, but no other folder.
-START = r"(?:(?<![\w./-])|(?<=\.\./)|(?<=[A-Z})]/)|(?<=[\"' ]/))"
-PATH = re.compile(START + rf"((?:{'|'.join(FOLDERS)})/[\w./+-]*)(.?)")
+# A path may follow a variable, as in `$PWD/`, or `./` and `../`, but no other folder.
+START = r"(?:(?<![\w./-])|(?<=\./)|(?<=[A-Z})\"' ]/))"
+PATH = re.compile(START + rf"((?:\.ci|{'|'.join(FOLDERS)})/[\w./+-]*)(.?)")
+BESIDE_SCRIPT = re.compile(r'\$\(dirname "\$0"\)/([\w./-]+)')
+ALTERNATIVES = re.compile(r"(\S*)\{([\w.-]+(?:,[\w./*-]+)+)\}(\S*)")
 # What follows a path if the rest of its last name is a pattern, a variable or a placeholder.
 PLACEHOLDERS = tuple("*${<\\…[")
 HEADING = re.compile(r'(docs/[\w-]+\.md), \\?"([A-Z][^"\\]*)')
@@ -31,7 +33,8 @@ def texts() -> Iterator[tuple[str, str]]:
     for file in sorted(files):
         name = str(file.relative_to(ROOT))
         is_generated = any(part.startswith(".") or part == "__pycache__" for part in Path(name).parent.parts[1:])
-        if file.is_symlink() or not file.is_file() or is_generated or name.startswith(SKIPPED):
+        is_skipped = name.startswith(SKIPPED) and name != "Tests/Fixtures/README.md"
+        if file.is_symlink() or not file.is_file() or is_generated or is_skipped:
             continue
         try:
             yield name, file.read_text(encoding="utf-8")
@@ -39,8 +42,16 @@ def texts() -> Iterator[tuple[str, str]]:
             continue
 
 
-def problems(line: str) -> Iterator[str]:
-    for path, following in PATH.findall(line):
+def expanded(line: str) -> str:
+    """The line, with a word such as `a/{b,c}.sh` written out as the shell would."""
+    return ALTERNATIVES.sub(lambda word: " ".join(word[1] + part + word[3] for part in word[2].split(",")), line)
+
+
+def problems(name: str, line: str) -> Iterator[str]:
+    for path in BESIDE_SCRIPT.findall(line):
+        if not ((ROOT / name).parent / path).exists():
+            yield f"there is no {path} beside this script"
+    for path, following in PATH.findall(expanded(line)):
         path = path.rpartition("/")[0] if following in PLACEHOLDERS else path.rstrip(".")
         if not path.startswith(EXAMPLE_PATHS) and not (ROOT / path).exists():
             yield f"there is no {path}"
@@ -54,7 +65,7 @@ def main() -> int:
         f"{name}:{number}: error: {problem}"
         for name, text in texts()
         for number, line in enumerate(text.splitlines(), start=1)
-        for problem in problems(line)
+        for problem in problems(name, line)
     ]
     for finding in findings:
         print(finding)

@@ -3,6 +3,7 @@ import Logging
 import Testing
 import VikDB
 import VikGateway
+import VikStorage
 import VikTestSupport
 import VikWire
 
@@ -82,6 +83,8 @@ func withNode(
         var settings = NodeSettings(logDirectory: directory + "/wal", tableDirectory: directory + "/tables")
         settings.apiListen = try HostPort.parse("127.0.0.1:0", forListening: true)
         settings.gateway.limits = limits
+        // Opening a log scans its last segment, which takes long at the default size without optimisation.
+        settings.log = LogOptions(segmentBytes: 4 << 20)
         // Time labels would take indexes at unpredictable moments.
         settings.wallClock = nil
         configure(&settings)

@@ -48,7 +48,7 @@ public final class VikDB {
 
   /** The token is empty if the cluster needs none. */
   public VikDB(List<String> endpoints, String token) {
-    this.endpoints = List.copyOf(endpoints);
+    this.endpoints = endpoints.stream().map(url -> url.replaceFirst("/$", "")).toList();
     this.token = token;
   }
 
@@ -56,7 +56,11 @@ public final class VikDB {
   public Optional<Entry> get(String key) throws IOException, InterruptedException {
     var response = send("GET", encode(key), Map.of(), "", 0, 404);
     if (response.statusCode() == 404) {
-      return Optional.empty();
+      // A wrong URL gets 404 too.
+      if (response.body().contains("\"key_not_found\"")) {
+        return Optional.empty();
+      }
+      throw new IOException("GET " + key + ": 404 " + response.body().strip());
     }
     var etag =
         response
@@ -89,11 +93,11 @@ public final class VikDB {
   }
 
   /**
-   * Calls {@code onChange} with a JSON object of all keys and values under {@code folder/}, now and
-   * after each change, until the thread is interrupted.
+   * Calls {@code onChange} with a JSON object of all keys and values in a folder such as {@code
+   * config/}, now and after each change, until the thread is interrupted.
    */
   public void follow(String folder, Consumer<String> onChange) throws InterruptedException {
-    var path = encode(folder) + "/?wait=" + POLL_SECONDS;
+    var path = encode(folder.replaceFirst("/$", "")) + "/?wait=" + POLL_SECONDS;
     Map<String, String> condition = Map.of();
     while (true) {
       Optional<String> etag = Optional.empty();
@@ -178,7 +182,7 @@ public final class VikDB {
     try (var lines = new Scanner(System.in)) {
       follower.submit(
           () -> {
-            db.follow("demo", state -> System.out.println("folder: " + state));
+            db.follow("demo/", state -> System.out.println("folder: " + state));
             return null;
           });
       for (; lines.hasNextLine(); lines.nextLine()) {

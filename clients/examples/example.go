@@ -1,4 +1,5 @@
-// A small VikDB client for Go 1.19 or later. Copy everything but main into your program.
+// A small VikDB client for Go 1.19 or later. Copy it into your program, without main and its
+// imports "bufio" and "os".
 //
 //	go run example.go        each press of Enter adds 1 to demo/counter
 package main
@@ -44,10 +45,14 @@ type VikDB struct {
 // Get reads a key.
 func (db *VikDB) Get(key string) (Entry, error) {
 	status, entry, err := db.send("GET", url.PathEscape(key), nil, "", 0, http.StatusNotFound)
-	if err != nil || status == http.StatusNotFound {
+	switch {
+	case err != nil:
 		return Entry{}, err
-	}
-	if entry.ETag == "" {
+	case status == http.StatusNotFound && strings.Contains(entry.Value, `"key_not_found"`):
+		return Entry{}, nil
+	case status == http.StatusNotFound: // a wrong URL
+		return Entry{}, fmt.Errorf("GET %s: 404 %s", key, strings.TrimSpace(entry.Value))
+	case entry.ETag == "":
 		return Entry{}, errors.New("a proxy has dropped the ETag")
 	}
 	return entry, nil
@@ -86,9 +91,10 @@ func (db *VikDB) Update(key string, change func(Entry) string) (string, error) {
 	}
 }
 
-// Follow calls onChange with all keys and values under folder/, now and after each change. It never returns.
+// Follow calls onChange with all keys and values in a folder such as "config/", now and after each change.
+// It never returns.
 func (db *VikDB) Follow(folder string, onChange func(map[string]string)) {
-	path := fmt.Sprintf("%s/?wait=%.0f", url.PathEscape(folder), pollTime.Seconds())
+	path := fmt.Sprintf("%s/?wait=%.0f", url.PathEscape(strings.TrimSuffix(folder, "/")), pollTime.Seconds())
 	var condition Headers
 	for {
 		status, reply, err := db.send("GET", path, condition, "", pollTime, http.StatusNotModified)
@@ -147,7 +153,7 @@ func (db *VikDB) attempt(
 ) (*http.Response, string, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
-	endpoint := db.Endpoints[route%uint64(len(db.Endpoints))]
+	endpoint := strings.TrimSuffix(db.Endpoints[route%uint64(len(db.Endpoints))], "/")
 	request, err := http.NewRequestWithContext(ctx, method, endpoint+"/raw/"+path, strings.NewReader(body))
 	if err != nil {
 		return nil, "", err
@@ -185,7 +191,7 @@ func main() {
 	must(db.Put("demo/go", "hello", nil))
 	fmt.Println("demo/go:", must(db.Get("demo/go")).Value)
 
-	go db.Follow("demo", func(state map[string]string) { fmt.Printf("folder: %s\n", must(json.Marshal(state))) })
+	go db.Follow("demo/", func(state map[string]string) { fmt.Printf("folder: %s\n", must(json.Marshal(state))) })
 	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
 		fmt.Println("counter:", must(db.Update("demo/counter", func(entry Entry) string {
 			count, _ := strconv.Atoi(entry.Value) // 0 if the key is missing

@@ -1,8 +1,9 @@
 // @ts-check
-// A small VikDB client for Node.js 18 or later. Copy the class into your program.
+// A small VikDB client for Node.js 18 or later. Copy all but the demo at the end into your program.
 //
 //     node example.mjs        each press of Enter adds 1 to demo/counter
 
+import { Buffer } from "node:buffer";
 import { randomUUID } from "node:crypto";
 import process from "node:process";
 import { createInterface } from "node:readline";
@@ -25,14 +26,18 @@ export class VikDB {
 
     /** @param {string[]} endpoints @param {string} [token] */
     constructor(endpoints, token) {
-        this.#endpoints = endpoints;
+        this.#endpoints = endpoints.map((url) => url.replace(/\/$/, ""));
         this.#token = token;
     }
 
     /** Returns null if the key is missing. @param {string} key */
     async get(key) {
         const reply = await this.#send("GET", encodeURIComponent(key), {}, [200, 404]);
-        if (reply.status === 404) return null;
+        if (reply.status === 404) {
+            // A wrong URL gets 404 too.
+            if (reply.body.includes('"key_not_found"')) return null;
+            throw new Error(`GET ${key}: 404 ${reply.body.trim()}`);
+        }
         if (reply.etag === null) throw new Error("a proxy has dropped the ETag");
         return { value: reply.body, etag: reply.etag };
     }
@@ -61,11 +66,12 @@ export class VikDB {
     }
 
     /**
-     * Calls `onChange` with all keys and values under `folder/`, now and after each change. It never returns.
+     * Calls `onChange` with all keys and values in a folder such as `config/`, now and after each change.
+     * It never returns.
      * @param {string} folder @param {(state: Record<string, string>) => void} onChange
      */
     async follow(folder, onChange) {
-        const path = `${encodeURIComponent(folder)}/?wait=${POLL_SECONDS}`;
+        const path = `${encodeURIComponent(folder.replace(/\/$/, ""))}/?wait=${POLL_SECONDS}`;
         /** @type {Record<string, string>} */
         let condition = {};
         while (true) {
@@ -101,7 +107,7 @@ export class VikDB {
                     body,
                     signal: AbortSignal.timeout(ATTEMPT_MS + waitMs),
                 });
-                text = await response.text();
+                text = Buffer.from(await response.arrayBuffer()).toString(); // text() would drop a byte order mark
                 status = response.status;
                 if (expected.includes(status)) return { status, body: text, etag: response.headers.get("ETag") };
                 if (status === 429) pause = Number(response.headers.get("Retry-After")) || 1;
@@ -128,7 +134,7 @@ const db = new VikDB(endpoints.split(","), process.env.VIKDB_TOKEN);
 await db.put("demo/node", "hello");
 console.log("demo/node:", (await db.get("demo/node"))?.value);
 
-db.follow("demo", (state) => console.log("folder:", JSON.stringify(state)));
+db.follow("demo/", (state) => console.log("folder:", JSON.stringify(state)));
 for await (const _ of createInterface({ input: process.stdin })) {
     console.log("counter:", await db.update("demo/counter", (value) => `${Number(value ?? 0) + 1}`));
 }

@@ -29,7 +29,7 @@ extension ProcessTests {
         @Test func noUpdateIsLostOrRepeatedWhileLeadersAreKilledAndFrozen() throws {
             let secured = try SecuredCluster()
             let cluster = secured.cluster
-            let shell = CommandShell(endpoints: secured.endpoints)
+            let shell = CommandShell(endpoints: secured.endpoints.map { $0 + "/" })
             let setUp = try shell.run(
                 """
                 set -e; export VIKDB_TOKEN_FILE=\(secured.rootTokenFile)
@@ -58,15 +58,25 @@ extension ProcessTests {
                 let before = Dictionary(uniqueKeysWithValues: Self.commands.keys.map { ($0, counts($0).count) })
                 try waitForEach("updates") { counts($0).count > before[$0]! + 5 }
             }
+            func waitForLeader() throws -> NodeProcess {
+                let token = TextFile.read(secured.rootTokenFile).filter { !$0.isNewline }
+                return try poll(for: "a leader") {
+                    cluster.nodes.first { node in
+                        let status = try? node.client(timeout: 2)
+                            .request("GET", "/cluster/status", headers: ["Authorization: Bearer " + token])
+                        return (try? status?.json())?.isLeader == true
+                    }
+                }
+            }
 
             try waitForProgress()
             for _ in 0..<Repetitions.choose(sample: 1, exhaustive: 3) {
-                let killed = try cluster.waitForLeader()
+                let killed = try waitForLeader()
                 killed.kill()
                 try waitForProgress()
                 try killed.start()
                 try killed.waitUntilReady()
-                let frozen = try cluster.waitForLeader()
+                let frozen = try waitForLeader()
                 frozen.signal(SIGSTOP)
                 defer { frozen.signal(SIGCONT) }
                 try waitForProgress()

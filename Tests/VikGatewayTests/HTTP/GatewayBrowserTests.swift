@@ -19,13 +19,10 @@ import VikTestSupport
                     #expect(client.request("POST", "/cluster/leader", headers: [field])?.status == 403, "\(field)")
                     #expect(client.request("GET", "/cluster/state-hash", headers: [field])?.status == 403, "\(field)")
                 }
-                // Old browsers name the page of a form only in the first of these.
-                for field in ["Referer: http://evil.example/", "Sec-Fetch-Site: same-origin"] {
-                    let form = client.request(
-                        "POST", "/cluster/members", Self.member, headers: [field],
-                        contentType: "application/x-www-form-urlencoded")
-                    #expect(form?.status == 415, "\(field)")
-                }
+                let form = client.request(
+                    "POST", "/cluster/members", Self.member, headers: ["Sec-Fetch-Site: same-origin"],
+                    contentType: "application/x-www-form-urlencoded")
+                #expect(form?.status == 415)
                 let text = client.request("POST", "/cluster/members/node4/promote", "x", contentType: "text/plain")
                 #expect(text?.status == 415)
             }
@@ -37,14 +34,16 @@ import VikTestSupport
     @Test func nonBrowserClientsNeedNoJSONContentType() async throws {
         try await GatewayHarness.run { gateway in
             let client = gateway.client()
-            // The second one is Node.js, and the third is Go after a redirect.
-            for headers in [[], ["Sec-Fetch-Mode: cors"], ["Referer: http://localhost:8082/cluster/members"]] {
-                let added = client.request(
-                    "POST", "/cluster/members", Self.member, headers: headers, contentType: nil)
-                #expect(added?.status == 200)
-            }
             // As curl -d does.
             let form = "application/x-www-form-urlencoded"
+            // The second one is Node.js, and the third is Go after a redirect.
+            for headers in [[], ["Sec-Fetch-Mode: cors"], ["Referer: http://localhost:8082/cluster/members"]] {
+                for type in [nil, form] {
+                    let added = client.request(
+                        "POST", "/cluster/members", Self.member, headers: headers, contentType: type)
+                    #expect(added?.status == 200)
+                }
+            }
             for (method, target, body) in [
                 ("PUT", "/kv/YQ", #"{"value":""}"#), ("POST", "/kv/batch", #"{"keys":["YQ=="],"values":[""]}"#),
                 ("POST", "/kv/txn", #"{"then":[{"op":"get","key":"YQ=="}]}"#), ("POST", "/kv/range", "{}"),

@@ -39,7 +39,6 @@ package struct RequestFields: Equatable {
         var hosts = 0
         var unknownExpectation = false
         var hasContentType = false
-        var isForm = false
         for (name, value) in fields {
             let name = name.utf8.span
             let untrimmed = value.utf8.span
@@ -67,10 +66,7 @@ package struct RequestFields: Equatable {
             case 13 where name.isEqualIgnoringCase("content-range"): isPartial = true
             case 12 where name.isEqualIgnoringCase("content-type"):
                 // `curl -d` labels every body as a form, so this type is treated as absent.
-                if Self.isMediaType(text, "application/x-www-form-urlencoded") {
-                    isForm = true
-                    continue
-                }
+                if Self.isMediaType(text, "application/x-www-form-urlencoded") { continue }
                 hasContentType = true
                 if !Self.isMediaType(text, "application/json") { isNotJSON = true }
             case 14 where name.isEqualIgnoringCase("content-length"):
@@ -91,9 +87,7 @@ package struct RequestFields: Equatable {
                 source.note(name, text)
             }
         }
-        // An old browser names the page of a form only in `Referer`.
-        let isFromPage = source.isBrowser || (isForm && source.hasReferer)
-        if isFromPage, hasBody, !hasContentType { isNotJSON = true }
+        if source.isBrowser, hasBody, !hasContentType { isNotJSON = true }
         guard bytes <= GatewayOptions.maxHeaderBytes else { throw .headersTooLarge }
         guard contentLength == nil || !isChunked else {
             throw .badFraming("both \"Content-Length\" and \"Transfer-Encoding\" are given, expected one")

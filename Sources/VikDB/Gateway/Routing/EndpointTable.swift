@@ -57,7 +57,13 @@ enum EndpointTable {
             try IncrementHandler(key: try RequestTarget.key(asItIs: name), query: query)
         },
         Endpoint("/raw/:key", [.delete], .token, .write, .isForwarded, preconditions: .ofOneKey) {
-            name, _, _ throws(HTTPFailure) in DeleteHandler(key: try RequestTarget.key(asItIs: name))
+            name, _, _ throws(HTTPFailure) in
+            guard try RequestTarget.folder(name) == nil else {
+                throw .malformed(
+                    "the path ends with a slash, so it names a folder; to delete its keys, send "
+                        + "DELETE /kv/range?prefix=FOLDER/")
+            }
+            return DeleteHandler(key: try RequestTarget.key(asItIs: name))
         },
     ]
 

@@ -199,6 +199,12 @@ import VikTestSupport
         try await Self.run { client in #expect(client.request(method, target)?.status == status) }
     }
 
+    @Test func deletingAFolderNamesTheRouteForRanges() async throws {
+        try await Self.run { client in
+            #expect(client.request("DELETE", "/raw/config/")?.error.contains("DELETE /kv/range?prefix=") == true)
+        }
+    }
+
     @Test func compressedOrOversizedRawBodiesAreRejected() async throws {
         try await Self.run { client in
             let encoded = client.request("PUT", "/raw/a", "x", headers: ["Content-Encoding: gzip"])

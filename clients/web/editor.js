@@ -46,6 +46,8 @@ export class Editor {
     #formerExpiry = null;
     /** That key's name, as the user may change it before saving. */
     #formerName = '';
+    /** The folder that was proposed as the start of a new key's name. */
+    #folder = '';
     /** The key that was last opened or saved; empty for a new one. */
     key = empty;
 
@@ -93,7 +95,8 @@ export class Editor {
         byId('editor').hidden = false;
         this.#show(key, stored);
         if (key.length === 0) {
-            byId('key').value = escaped(folder);
+            this.#folder = escaped(folder);
+            byId('key').value = this.#folder;
             byId('key').focus();
         } else {
             notify(byId('notice'), stored === missing ? 'Key not found. Save to create it.' : caveat().trim());
@@ -219,6 +222,9 @@ export class Editor {
         let value;
         try {
             key = unescaped(byId('key').value);
+            if (this.key.length === 0 && key.length > 0 && byId('key').value === this.#folder) {
+                throw new SyntaxError(`Add the key's name after ${this.#folder}`);
+            }
             value = this.#value();
             if (this.#format === 'json' && !isJSON(byId('value').value)) {
                 throw new SyntaxError('This is not valid JSON. To save it anyway, choose Text.');

@@ -18,6 +18,8 @@ def begins_a_new_key_in_the_open_folder(page, cluster):
         page.wait("#list", "editor/key")
         page.browser.click("#new-key")
         eventually(lambda: page.value("#key"), "editor/")
+        page.browser.click("#save")
+        page.wait("#notice", "Add the key's name after editor/")
         page.browser.click("#close")
 
 

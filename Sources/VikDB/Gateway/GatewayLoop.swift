@@ -13,7 +13,7 @@ import VikWire
 package final class GatewayLoop: RequestHost, @unchecked Sendable {
     private struct Client {
         let connection: HTTPConnection
-        let seat: ConnectionBudget.Seat
+        let seat: Seat
         /// Sends a large read that waits in the page queue.
         var sendPage: (() -> Void)?
     }
@@ -197,7 +197,7 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
     func admit(_ connection: HTTPConnection, from source: SourceAddress) -> (slot: Int, isReserved: Bool)? {
         eventLoop.preconditionInEventLoop()
         guard !isStopping, let slot = slots.nextSlot else { return nil }
-        let seat = ConnectionBudget.Seat(of: source) { [self] seat in
+        let seat = Seat(of: source) { [self] seat in
             eventLoop.execute { [self] in
                 if slots[slot]?.seat == seat { slots[slot]?.connection.evict() }
             }
@@ -226,7 +226,7 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
     /// Marks active connections as recently used, so that those longest without a request to the node are evicted
     /// first.
     private func renewSeats() {
-        var used: [ConnectionBudget.Seat] = []
+        var used: [Seat] = []
         for slot in slots.indices where slots.takeActivity(slot: slot) || feed.has(slot) {
             if let seat = slots[slot]?.seat { used.append(seat) }
         }

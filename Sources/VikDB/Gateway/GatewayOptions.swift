@@ -73,7 +73,8 @@ package struct GatewayOptions: Sendable, Equatable {
     /// Further pages are queued.
     var maxPages: Int { max(1, maxUnsentBytes / 2 / limits.maxRangeBytes) }
     /// The size of the largest response to a range on etcd's routes. It is a quarter of the memory of all loops, so
-    /// that it does not depend on the number of threads. With four loops, one's share must also hold the response's head.
+    /// that it does not depend on the number of threads. With four loops, one loop's share must also hold the
+    /// response's head.
     package var maxEtcdRangeBytes: Int {
         min(maxUnsentBytes * sharingLoops / 4, maxUnsentBytes - Self.responseOverheadBytes)
     }

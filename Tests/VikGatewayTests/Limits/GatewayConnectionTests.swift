@@ -147,10 +147,10 @@ import VikWire
 
         let displaced = Mutex(0)
         let budget = ConnectionBudget(maxConnections: 2)
-        var seats: [ConnectionBudget.Seat] = []
+        var seats: [Seat] = []
         func take(_ host: Int, isAdmin: Bool = false) throws -> ConnectionBudget.Place? {
             let source = SourceAddress(try SocketAddress(ipAddress: "10.0.0.\(host)", port: 1))
-            let seat = ConnectionBudget.Seat(of: source) { _ in displaced.withLock { $0 += 1 } }
+            let seat = Seat(of: source) { _ in displaced.withLock { $0 += 1 } }
             let place = budget.take(seat, isAdmin: isAdmin)
             if place != nil { seats.append(seat) }
             return place

@@ -11,21 +11,6 @@ import VikNetwork
 /// until its request has been read, so any client may connect to the reserve, and gets a 503 if its request is not a
 /// probe. Part of the reserve is set aside for the admin listener.
 package final class ConnectionBudget: Sendable {
-    /// Represents a connection in this budget, or a watcher in a ``WatcherBudget``.
-    package final class Seat: Hashable, Sendable {
-        let source: SourceAddress
-        let evict: @Sendable (Seat) -> Void
-
-        /// - Parameter evict: called once if its holder is evicted, on the evicting connection's thread.
-        package init(of source: SourceAddress, evict: @escaping @Sendable (Seat) -> Void) {
-            self.source = source
-            self.evict = evict
-        }
-
-        package static func == (one: Seat, other: Seat) -> Bool { one === other }
-        package func hash(into hasher: inout Hasher) { hasher.combine(ObjectIdentifier(self)) }
-    }
-
     package enum Place: Equatable, Sendable {
         case general
         case reserved

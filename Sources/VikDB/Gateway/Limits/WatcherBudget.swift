@@ -6,8 +6,6 @@ import VikNetwork
 /// When all places are taken, a new watcher evicts the oldest one of the client that has the most, unless that is its
 /// own client (``Quota``).
 final class WatcherBudget: Sendable {
-    typealias Seat = ConnectionBudget.Seat
-
     let maxWatchers: Int
     private let quota: Mutex<Quota<Seat>>
 

@@ -64,7 +64,7 @@ enum Dialect: CaseIterable {
         }
     }
 
-    /// Whether a whole JSON response ends with a newline, so that a shell's prompt does not overwrite it. etcd's do not.
+    /// Whether a whole JSON response ends with a newline, so that a shell's prompt does not overwrite it.
     var endsJSONWithNewline: Bool { self == .native }
 
     /// What the head of a stream says about the connection, which closes after the stream in any case.

@@ -105,7 +105,7 @@ final class ChangeFeed {
         _ request: WatchRequest, for connection: any WatcherConnection, slot: Int, of source: SourceAddress
     ) throws(HTTPFailure) {
         guard !isClosed else { throw .tryAgain(.notReady, "the node is stopping") }
-        let seat = WatcherBudget.Seat(of: source) { [feed = NIOLoopBound(self, eventLoop: eventLoop)] seat in
+        let seat = Seat(of: source) { [feed = NIOLoopBound(self, eventLoop: eventLoop)] seat in
             feed.eventLoop.execute { feed.value.evict(seat, slot: slot) }
         }
         guard budget.take(seat) else { throw .tryAgain(.overloaded, "too many watchers") }
@@ -121,7 +121,7 @@ final class ChangeFeed {
     }
 
     /// Ends a watch whose place another client has taken, unless it has ended meanwhile.
-    private func evict(_ seat: WatcherBudget.Seat, slot: Int) {
+    private func evict(_ seat: Seat, slot: Int) {
         guard let subscription = subscriptions[slot], subscription.seat == seat else { return }
         end(subscription, .unavailable)
     }

@@ -18,7 +18,7 @@ final class Subscription {
     let connection: any WatcherConnection
     /// The connection's slot.
     let slot: Int
-    let seat: WatcherBudget.Seat
+    let seat: Seat
     var wait = Wait.service
     /// Set once the node has caught up for this watch. Until then it may not know the watch's token.
     var hasStarted = false
@@ -28,7 +28,7 @@ final class Subscription {
     var activeAt: GatewayInstant
 
     init(
-        _ request: WatchRequest, _ connection: any WatcherConnection, slot: Int, seat: WatcherBudget.Seat,
+        _ request: WatchRequest, _ connection: any WatcherConnection, slot: Int, seat: Seat,
         now: GatewayInstant
     ) {
         watcher = Watcher(request)

@@ -48,7 +48,7 @@ public final class VikDB {
 
   /** The token is empty if the cluster needs none. */
   public VikDB(List<String> endpoints, String token) {
-    this.endpoints = endpoints.stream().map(url -> url.replaceFirst("/$", "")).toList();
+    this.endpoints = endpoints.stream().map(url -> url.strip().replaceFirst("/$", "")).toList();
     this.token = token;
   }
 
@@ -73,20 +73,29 @@ public final class VikDB {
   /** Returns false if the condition, such as {@code Map.of("If-Match", etag)}, does not hold. */
   public boolean put(String key, String value, Map<String, String> condition)
       throws IOException, InterruptedException {
-    // All attempts have the same idempotency key, so the cluster applies only one of them.
-    var headers = new HashMap<>(condition);
-    headers.put("Idempotency-Key", UUID.randomUUID().toString());
-    return send("PUT", encode(key), headers, value, 0, 412).statusCode() == 200;
+    return write(encode(key), value, condition);
   }
 
-  /** Replaces a value with the result of {@code change}, and starts over after a conflict. */
+  private boolean write(String path, String value, Map<String, String> condition)
+      throws IOException, InterruptedException {
+    // All attempts have the same idempotency key, so the cluster applies only one of them.
+    var headers = new HashMap<>(condition);
+    headers.putIfAbsent("Idempotency-Key", UUID.randomUUID().toString());
+    return send("PUT", path, headers, value, 0, 412).statusCode() == 200;
+  }
+
+  /**
+   * Replaces a value with the result of {@code change}, and starts over after a conflict. Keeps the
+   * key's TTL.
+   */
   public String update(String key, Function<Optional<String>, String> change)
       throws IOException, InterruptedException {
     while (true) {
       var entry = get(key);
       var value = change.apply(entry.map(Entry::value));
       var condition = entry.map(old -> Map.of("If-Match", old.etag()));
-      if (put(key, value, condition.orElse(Map.of("If-None-Match", "*")))) {
+      var path = encode(key) + "?keep_ttl=true";
+      if (write(path, value, condition.orElse(Map.of("If-None-Match", "*")))) {
         return value;
       }
     }

@@ -29,6 +29,11 @@ const (
 	pollTime    = 10 * time.Second // how long a node waits for a folder to change
 )
 
+// Go would follow a proxy's redirect of a PUT with a GET, and the write would seem to succeed.
+var httpClient = &http.Client{
+	CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+}
+
 // Headers are the conditions of a request, such as {"If-Match": etag}.
 type Headers map[string]string
 
@@ -60,6 +65,10 @@ func (db *VikDB) Get(key string) (Entry, error) {
 
 // Put writes a key, and returns false if the condition, which may be nil, does not hold.
 func (db *VikDB) Put(key, value string, condition Headers) (bool, error) {
+	return db.write(url.PathEscape(key), value, condition)
+}
+
+func (db *VikDB) write(path, value string, condition Headers) (bool, error) {
 	// All attempts have the same idempotency key, so the cluster applies only one of them.
 	id := make([]byte, 16)
 	if _, err := rand.Read(id); err != nil {
@@ -69,11 +78,12 @@ func (db *VikDB) Put(key, value string, condition Headers) (bool, error) {
 	for name, text := range condition {
 		headers[name] = text
 	}
-	status, _, err := db.send("PUT", url.PathEscape(key), headers, value, 0, http.StatusPreconditionFailed)
+	status, _, err := db.send("PUT", path, headers, value, 0, http.StatusPreconditionFailed)
 	return status == http.StatusOK, err
 }
 
 // Update replaces a value with the result of change, and starts over if another client was faster.
+// It keeps the key's TTL.
 func (db *VikDB) Update(key string, change func(Entry) string) (string, error) {
 	for {
 		entry, err := db.Get(key)
@@ -85,7 +95,7 @@ func (db *VikDB) Update(key string, change func(Entry) string) (string, error) {
 			condition = Headers{"If-None-Match": "*"}
 		}
 		value := change(entry)
-		if stored, err := db.Put(key, value, condition); stored || err != nil {
+		if stored, err := db.write(url.PathEscape(key)+"?keep_ttl=true", value, condition); stored || err != nil {
 			return value, err
 		}
 	}
@@ -153,7 +163,7 @@ func (db *VikDB) attempt(
 ) (*http.Response, string, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
-	endpoint := strings.TrimSuffix(db.Endpoints[route%uint64(len(db.Endpoints))], "/")
+	endpoint := strings.Trim(db.Endpoints[route%uint64(len(db.Endpoints))], " /")
 	request, err := http.NewRequestWithContext(ctx, method, endpoint+"/raw/"+path, strings.NewReader(body))
 	if err != nil {
 		return nil, "", err
@@ -165,7 +175,7 @@ func (db *VikDB) attempt(
 	if db.Token != "" {
 		request.Header.Set("Authorization", "Bearer "+db.Token)
 	}
-	response, err := http.DefaultClient.Do(request)
+	response, err := httpClient.Do(request)
 	if err != nil {
 		return nil, "", err
 	}

@@ -26,7 +26,7 @@ export class VikDB {
 
     /** @param {string[]} endpoints @param {string} [token] */
     constructor(endpoints, token) {
-        this.#endpoints = endpoints.map((url) => url.replace(/\/$/, ""));
+        this.#endpoints = endpoints.map((url) => url.trim().replace(/\/$/, ""));
         this.#token = token;
     }
 
@@ -46,22 +46,21 @@ export class VikDB {
      * Returns false if the condition, such as `{ "If-Match": etag }`, does not hold.
      * @param {string} key @param {string} value @param {Record<string, string>} [condition]
      */
-    async put(key, value, condition = {}) {
-        // All attempts have the same idempotency key, so the cluster applies only one of them.
-        const headers = { ...condition, "Idempotency-Key": randomUUID() };
-        const reply = await this.#send("PUT", encodeURIComponent(key), headers, [200, 412], value);
-        return reply.status === 200;
+    put(key, value, condition = {}) {
+        return this.#write(encodeURIComponent(key), value, condition);
     }
 
     /**
-     * Replaces a value with `change(value)`, and starts over if another client was faster.
-     * @param {string} key @param {(value: string | null) => string} change
+     * Replaces a value with `change(value)`, and starts over if another client was faster. Keeps the key's TTL.
+     * @param {string} key @param {(value: string | null) => string | Promise<string>} change
      */
     async update(key, change) {
         while (true) {
             const entry = await this.get(key);
-            const value = change(entry ? entry.value : null);
-            if (await this.put(key, value, entry ? { "If-Match": entry.etag } : { "If-None-Match": "*" })) return value;
+            const value = await change(entry ? entry.value : null);
+            /** @type {Record<string, string>} */
+            const condition = entry ? { "If-Match": entry.etag } : { "If-None-Match": "*" };
+            if (await this.#write(`${encodeURIComponent(key)}?keep_ttl=true`, value, condition)) return value;
         }
     }
 
@@ -86,6 +85,14 @@ export class VikDB {
         }
     }
 
+    /** @param {string} path @param {string} value @param {Record<string, string>} condition */
+    async #write(path, value, condition) {
+        // All attempts have the same idempotency key, so the cluster applies only one of them.
+        const headers = { "Idempotency-Key": randomUUID(), ...condition };
+        const reply = await this.#send("PUT", path, headers, [200, 412], value);
+        return reply.status === 200;
+    }
+
     /**
      * Sends a request to one node after another, until one of them can serve it.
      * @param {string} method @param {string} path @param {Record<string, string>} headers
@@ -105,6 +112,7 @@ export class VikDB {
                     method,
                     headers: all,
                     body,
+                    redirect: "manual", // a proxy's redirect could turn a write into a read
                     signal: AbortSignal.timeout(ATTEMPT_MS + waitMs),
                 });
                 text = Buffer.from(await response.arrayBuffer()).toString(); // text() would drop a byte order mark

@@ -36,6 +36,7 @@ extension ProcessTests {
                 vikdb token create demo -allow read:demo/,write:demo/ -timeout 1m >demo.token
                 vikdb token create admin -allow admin >/dev/null
                 vikdb token mode enforce
+                vikdb put demo/counter 0 -ttl 1h
                 GOCACHE=$PWD/cache GOPATH=$PWD/go go build -o example \(Self.folder)/example.go
                 """)
             try #require(setUp.exit == .code(0), "\(setUp.errors)")
@@ -93,6 +94,8 @@ extension ProcessTests {
                 let state = lines(name + ".out").last { $0.hasPrefix("folder: ") }
                 return state?.contains(#""demo/counter":"\#(all.count)""#) == true
             }
+            let counter = try shell.run("vikdb get demo/counter -output json -token-file demo.token")
+            #expect(counter.output.contains("expires_in"), "the updates keep the TTL: \(counter.output)")
             TextFile.write("", to: shell.path("quit"))
             for program in programs { #expect(try program.wait() == .code(0)) }
             for name in Self.commands.keys { #expect(lines(name + ".out").first == "demo/\(name): hello") }

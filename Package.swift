@@ -153,6 +153,7 @@ let package = Package(
         testSupport("Service", ["VikService"]),
         testSupport("Network", ["VikNetwork", nioPosix, nioSSL]),
         testSupport("Transport", ["VikTransport", nioPosix, logging]),
+        testSupport("Fuzz", layers + ["VikStorageTestSupport", nioEmbedded, logging]),
         .target(
             name: "VikSimulator",
             dependencies: layers + ["VikStorageTestSupport", "VikServiceTestSupport", nioCore, nioEmbedded, logging],
@@ -189,6 +190,7 @@ let package = Package(
         testTarget("VikNodeCommandsTests", ["VikNodeCommands"]),
         testTarget("VikBenchTests", ["VikBench", nioPosix]),
         testTarget("VikLintTests", ["VikLint"]),
+        testTarget("FuzzTests", ["VikFuzzTestSupport"]),
         testTarget("SimulationTests", ["VikSimulator", logging]),
         testTarget(
             "ProcessTests", ["VikClient", nioPosix],

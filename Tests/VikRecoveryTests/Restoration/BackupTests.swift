@@ -87,11 +87,4 @@ import VikWire
             #expect(throws: BackupError.self, "cut at \(cut)") { try LastMember.verify(spliced) }
         }
     }
-
-    @Test func mutated() throws {
-        let samples = try [LastMember().backup, LastMember(salt: 2).backup]
-        Fuzzer.run(samples, runs: 5_000, rejection: BackupError.self) { input, random throws in
-            _ = try LastMember.verify(input, pieceBytes: Int.random(in: 1...2_000, using: &random))
-        }
-    }
 }

@@ -282,31 +282,6 @@ struct SnapshotTests {
         let count = Atomic<Int>(0)
     }
 
-    @Test func mutatedChunksAreRejectedOrStillSnapshots() throws {
-        let engine = try Engine.open()
-        let samples = [
-            TestRecord.chunk(
-                TestRecord(space: 0, key: Array("configuration".utf8), index: 3, value: [1, 2, 3]),
-                TestRecord(key: [4, 5], index: 7, ordinal: 999, value: [4, 5])),
-            TestRecord.chunk(TestRecord(key: [4, 6], index: 7, value: []), TestRecord(key: [5], index: 9, value: [6])),
-        ]
-        // Each writer begins a table.
-        Fuzzer.run(samples.map { Array($0.readableBytesView) }, runs: 2_000, rejection: SnapshotError.self) {
-            input, _ in
-            let chunk = ByteBuffer(bytes: input)
-            let records = TestRecord.decode(chunk)
-            let isSnapshot = records.map { TestRecord.isSnapshot($0, of: 9) } ?? false
-            let writer = engine.snapshotWriter(for: 9)
-            do throws(SnapshotError) {
-                try writer.append(chunk)
-            } catch {
-                try #require(!isSnapshot)
-                throw error
-            }
-            try #require(isSnapshot && writer.records == UInt64(records!.count))
-        }
-    }
-
     /// A reader, a writer and the lanes of an engine, each on its own thread.
     @Test func snapshotsAreReadAndTakenBesideEverythingElse() throws {
         let engine = try Engine.open { $0.level0MergeTables = 2 }

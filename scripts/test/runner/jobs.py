@@ -14,6 +14,7 @@ from .counts import Counts, count_python_tests, count_swift_tests
 
 # The tests in these targets assert nothing about real time, and use no socket.
 COMPUTING_TARGETS = (
+    "FuzzTests",
     "RaftTests",
     "SimulationTests",
     "VikClientCommandsTests",

@@ -5,10 +5,9 @@ import VikGateway
 import VikTestSupport
 import VikWire
 
-/// Randomly mutated header fields, targets and bodies. Accepted input respects the limits and means the same to other
-/// parsers.
-@Suite struct GatewayFuzzTests {
-    private static let limits = {
+/// Header fields, targets and bodies. Accepted input respects the limits and means the same to other parsers.
+enum RequestParsingProperties {
+    private static let limits: GatewayLimits = {
         var limits = GatewayLimits()
         limits.maxKeyBytes = 12
         limits.maxValueBytes = 24
@@ -16,18 +15,22 @@ import VikWire
         return limits
     }()
 
-    private func fuzz(
-        _ samples: [String], _ test: String = #function, at location: SourceLocation = #_sourceLocation,
-        _ parse: (_ input: [UInt8], _ random: inout SplitMix64) throws -> Void
-    ) {
-        Fuzzer.run(samples.map { Array($0.utf8) }, rejection: HTTPFailure.self, test, at: location, parse)
+    static var all: [FuzzProperty] {
+        [putBody, batchBody, rangeBody, memberBody, keyInPath, rangeQuery, contentLength]
+    }
+
+    private static func property(
+        _ name: String, _ samples: [String], check: @escaping @Sendable (_ input: [UInt8]) throws -> Void
+    ) -> FuzzProperty {
+        FuzzProperty(name, samples: samples.map { Array($0.utf8) }, rejection: HTTPFailure.self, check: check)
     }
 
     // MARK: Bodies
 
-    @Test func acceptedPutBodiesDecodeAsFoundationDecodesThem() {
-        fuzz([#"{"value":"YWJjZGVm"}"#, #" { "value" : "\/\u0041==" } "#, #"{"value":""}"#]) { input, _ in
-            let command = try RequestBody.put(key: [1], ByteBuffer(bytes: input), Self.limits).command
+    /// Foundation decodes the same value.
+    private static var putBody: FuzzProperty {
+        property("put body", [#"{"value":"YWJjZGVm"}"#, #" { "value" : "\/\u0041==" } "#, #"{"value":""}"#]) { input in
+            let command = try RequestBody.put(key: [1], ByteBuffer(bytes: input), limits).command
             var value: [UInt8]?
             try Command.forEachOperation(in: command) { _, _, put in value = put.map { Array($0) } }
             // Foundation accepts neither line breaks nor missing padding.
@@ -39,9 +42,11 @@ import VikWire
         }
     }
 
-    @Test func acceptedBatchesRespectTheSizeLimits() {
-        fuzz([#"{"keys":["YQ==","Yg=="],"values":["YWJj",""]}"#, #"{"values":["AA=="],"keys":["/+8="]}"#]) { input, _ in
-            let batch = try RequestBody.batch(ByteBuffer(bytes: input), Self.limits)
+    private static var batchBody: FuzzProperty {
+        property(
+            "batch body", [#"{"keys":["YQ==","Yg=="],"values":["YWJj",""]}"#, #"{"values":["AA=="],"keys":["/+8="]}"#]
+        ) { input in
+            let batch = try RequestBody.batch(ByteBuffer(bytes: input), limits)
             var sizes: [(key: Int, value: Int)] = []
             try Command.forEachOperation(in: batch.command) { sizes.append(($1.count, $2?.count ?? .max)) }
             try #require(sizes.count == batch.count)
@@ -50,18 +55,22 @@ import VikWire
         }
     }
 
-    @Test func acceptedRangeBodiesHaveAValidLimit() {
-        fuzz([#"{"start_key":"YQ==","end_key":"Yg==","limit":17}"#, #"{"limit":10000}"#, "{}"]) { input, _ in
-            let range = try RequestBody.range(ByteBuffer(bytes: input), Self.limits)
+    private static var rangeBody: FuzzProperty {
+        property("range body", [#"{"start_key":"YQ==","end_key":"Yg==","limit":17}"#, #"{"limit":10000}"#, "{}"]) {
+            input in
+            let range = try RequestBody.range(ByteBuffer(bytes: input), limits)
             try #require((1...10_000).contains(range.limit ?? 1))
         }
     }
 
-    @Test func acceptedMemberBodiesHaveAValidNameAndAddress() {
-        fuzz([
-            #"{"node_id":"node4","address":"10.0.0.4:9090","voter":false}"#,
-            #"{"address":"[::1]:1","node_id":"n\u00f8de \ud83d\ude00"}"#,
-        ]) { input, _ in
+    private static var memberBody: FuzzProperty {
+        property(
+            "member body",
+            [
+                #"{"node_id":"node4","address":"10.0.0.4:9090","voter":false}"#,
+                #"{"address":"[::1]:1","node_id":"n\u00f8de \ud83d\ude00"}"#,
+            ]
+        ) { input in
             let request = try AdminBody.request(.setMember, ByteBuffer(bytes: input))
             guard case .setMember(let nodeName, let address, _) = request else { preconditionFailure("\(request)") }
             try #require(try HostPort.parse(address).description == address)
@@ -73,8 +82,9 @@ import VikWire
     // MARK: Targets
 
     /// A key has only one encoding, apart from alphabet, padding, line breaks and percent-encoding.
-    @Test func acceptedKeysHaveOneCanonicalEncoding() {
-        fuzz(["/kv/YWJjZGVm", "/kv/%2B_-%2f?consistency=linearizable", "/kv/-_8=", "/kv/%59Q"]) { input, _ in
+    private static var keyInPath: FuzzProperty {
+        property("key in a path", ["/kv/YWJjZGVm", "/kv/%2B_-%2f?consistency=linearizable", "/kv/-_8=", "/kv/%59Q"]) {
+            input in
             let target = try RequestTarget.originForm(String(decoding: input, as: UTF8.self)).target
             guard target.hasPrefix("/kv/") else { return }
             let path = String(target.dropFirst(4).prefix { $0 != "?" })
@@ -90,14 +100,17 @@ import VikWire
 
     /// An accepted range means the same to every client, including those that write a space as `+` or use `;` as a
     /// separator.
-    @Test func acceptedRangeQueriesAgreeWithFormDecoding() {
-        fuzz([
-            "/kv/range?start=a%20b&end=c+d&limit=5&encoding=base64&consistency=stale", "/kv/range?start=a+b",
-            "/kv/range?start=a%2Bb&end=c%20d&limit=7", "/kv/range?start=a;end=b", "http://a:1/kv/range?",
-        ]) { input, _ in
+    private static var rangeQuery: FuzzProperty {
+        property(
+            "range query",
+            [
+                "/kv/range?start=a%20b&end=c+d&limit=5&encoding=base64&consistency=stale", "/kv/range?start=a+b",
+                "/kv/range?start=a%2Bb&end=c%20d&limit=7", "/kv/range?start=a;end=b", "http://a:1/kv/range?",
+            ]
+        ) { input in
             let target = try RequestTarget.originForm(String(decoding: input, as: UTF8.self)).target
             guard target.hasPrefix("/kv/range?") else { return }
-            let range = try RangeRequest(query: String(target.dropFirst(10)).utf8.span, Self.limits)
+            let range = try RangeRequest(query: String(target.dropFirst(10)).utf8.span, limits)
             try #require((1...10_000).contains(range.limit ?? 1))
             let query = target.split(separator: "?", maxSplits: 1).dropFirst().first ?? ""
             var values: [String: [UInt8]] = [:]
@@ -112,7 +125,7 @@ import VikWire
     }
 
     /// Follows application/x-www-form-urlencoded; accepted input has no stray `%`.
-    private func formDecoded(_ text: Substring) -> [UInt8] {
+    private static func formDecoded(_ text: Substring) -> [UInt8] {
         var bytes: [UInt8] = []
         var rest = Array(text.utf8)[...]
         while let byte = rest.popFirst() {
@@ -130,13 +143,17 @@ import VikWire
     // MARK: Header fields
 
     /// A proxy that forwards the request reads the same length.
-    @Test func acceptedContentLengthIsUnambiguous() {
-        fuzz([
-            "Host: x\nContent-Length: 16\nExpect: 100-continue\nContent-Type: application/json; charset=utf-8",
-            "hOST: x\ntransfer-encoding: Chunked\nContent-Encoding: identity", "Host: x\nContent-Length: \t0 ",
-            "Host: x\nContent-Length: 020\nOrigin: null", "Host: x\nContent-Length: +20\nConnection: upgrade",
-            "Host: x\nOrigin: http://a\nSec-Fetch-Site: none\nX-Forwarded-For: b\nAccess-Control-Request-Method: PUT",
-        ]) { input, random in
+    private static var contentLength: FuzzProperty {
+        property(
+            "content length",
+            [
+                "Host: x\nContent-Length: 16\nExpect: 100-continue\nContent-Type: application/json; charset=utf-8",
+                "hOST: x\ntransfer-encoding: Chunked\nContent-Encoding: identity", "Host: x\nContent-Length: \t0 ",
+                "Host: x\nContent-Length: 020\nOrigin: null", "Host: x\nContent-Length: +20\nConnection: upgrade",
+                "Host: x\nOrigin: http://a\nSec-Fetch-Site: none\nX-Forwarded-For: b\nAccess-Control-Request-Method: PUT",
+            ]
+        ) { input in
+            var random = SplitMix64(input: input)
             let fields = String(decoding: input, as: UTF8.self).split(separator: "\n").map { line in
                 let parts = line.split(separator: ":", maxSplits: 1, omittingEmptySubsequences: false)
                 return (name: String(parts[0]), value: String(parts.dropFirst().first ?? ""))

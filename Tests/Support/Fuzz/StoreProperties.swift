@@ -1,0 +1,92 @@
+import NIOCore
+import Testing
+import VikPlatform
+import VikRecovery
+import VikStorage
+import VikTestSupport
+import VikWire
+
+/// One file of a store is replaced by the input. `vikdb dump` and `vikdb check` must survive it. If the check finds no
+/// damage, a node must find none either.
+enum StoreProperties {
+    private static let fixture: String = "store-log1-tables13-manifest1/alone"
+    private static let hardStateCopyBytes: Int = 64
+    private static let hardStateBlockBytes: Int = 4_096
+
+    static func log() throws -> [FuzzProperty] {
+        let (store, files) = try loadFixture()
+        let segments: [FuzzProperty] = files.filter { $0.path.hasSuffix(".log") }.map { path, bytes in
+            property(replacing: path, in: store, sample: bytes) { input in
+                // Zeros follow the last record.
+                var repair = ChecksumRepair(input + repeatElement(0, count: max(0, bytes.count - input.count)))
+                repair.segment()
+                return repair.file
+            }
+        }
+        let hardState = try #require(files.first { $0.path.hasSuffix("hard-state") })
+        // The input leaves out the padding between the four copies.
+        let copies: [UInt8] = stride(from: 0, to: hardState.bytes.count, by: hardStateBlockBytes)
+            .flatMap { hardState.bytes[$0..<$0 + hardStateCopyBytes] }
+        return segments + [property(replacing: hardState.path, in: store, sample: copies, file: hardStateFile)]
+    }
+
+    static func tables() throws -> [FuzzProperty] {
+        let (store, files) = try loadFixture()
+        return files.filter { $0.path.hasPrefix("tables/") && !$0.path.hasSuffix("store-id") }.map { path, bytes in
+            let number: UInt64 = UInt64(path.filter(\.isNumber)) ?? 0
+            return property(replacing: path, in: store, sample: bytes) { input in
+                var repair = ChecksumRepair(input)
+                if path.hasSuffix(".sst") {
+                    repair.table(number: number)
+                } else if path.hasSuffix("CURRENT") {
+                    repair.header(size: bytes.count)
+                } else {
+                    repair.manifest(number: number)
+                }
+                return repair.file
+            }
+        }
+    }
+
+    private static func loadFixture() throws -> (store: MemoryFileSystem, files: [(path: String, bytes: [UInt8])]) {
+        let store = MemoryFileSystem()
+        let files = try Fixtures.files(in: fixture)
+        for (path, bytes) in files where path.contains("/") {
+            try store.store(ByteBuffer(bytes: bytes), at: "/" + path)
+        }
+        return (store, files)
+    }
+
+    private static func hardStateFile(_ copies: [UInt8]) -> ByteBuffer {
+        var file = ByteBuffer()
+        for start in stride(from: 0, to: min(copies.count, 4 * hardStateCopyBytes), by: hardStateCopyBytes) {
+            var repair = ChecksumRepair(Array(copies[start...].prefix(hardStateCopyBytes)))
+            repair.header(size: hardStateCopyBytes)
+            file.writeImmutableBuffer(repair.file)
+            file.writeRepeatingByte(0, count: hardStateBlockBytes - repair.file.readableBytes)
+        }
+        return file
+    }
+
+    /// - Parameter file: turns an input into the file's contents.
+    private static func property(
+        replacing path: String, in original: MemoryFileSystem, sample: [UInt8],
+        file: @escaping @Sendable ([UInt8]) -> ByteBuffer
+    ) -> FuzzProperty {
+        FuzzProperty(path, samples: [sample], runs: 200, rejection: StorageError.self) { input in
+            let store: MemoryFileSystem = original.copy()
+            try store.store(file(input), at: "/" + path)
+            _ = try? FileDump.run("/" + path, fileSystem: store, limits: FileDump.Limits(items: nil, bytes: 20)) { _ in
+            }
+            let isIntact: Bool = try StoreExercise.passesCheck(store)
+            do throws(StorageError) {
+                try StoreExercise.run(store)
+            } catch {
+                if isIntact, StoreExercise.isDamagedFile(error) {
+                    throw FuzzProperty.Violation(reason: "the check missed that \(error)")
+                }
+                throw error
+            }
+        }
+    }
+}

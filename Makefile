@@ -6,7 +6,7 @@ export VIKDB_PINNED = 1
 # It would send the `cd` of a script elsewhere.
 unexport CDPATH
 
-.PHONY: help build run bench clean test suite format lint docs coverage simulation-check soak sanitize \
+.PHONY: help build run bench clean test suite format lint docs coverage simulation-check soak fuzz sanitize \
 	instruction-check api-check etcd-check archive-check monitoring-check ui-check compat-check \
 	released-client-check upgrade-check dist deb wheel artifacts image install-check deb-check container-check \
 	fresh-system-check release-check
@@ -37,7 +37,7 @@ bench: build
 clean:
 	rm -rf .build .build-coverage .build-thread .build-address .build-docs .build-api .build-upgrade \
 		.build-python .build-python-client .build-etcd .build-archive .build-dist .build-wheel .build-containers \
-		.build-java .build-release dist vikdb vikbench
+		.build-java .build-fuzz .build-release dist vikdb vikbench
 
 ### Change the code
 
@@ -86,6 +86,12 @@ soak:
 	@scripts/prerequisites.sh build
 	scripts/build/swift-build.sh --product VikSoak
 	.build/release/VikSoak $(if $(SEED),--replay $(SEED),--minutes $(MINUTES))
+
+fuzz: MINUTES = 10
+## Runs libFuzzer on each family of parsers for MINUTES=10. TARGET=http chooses one.
+fuzz:
+	@scripts/prerequisites.sh build
+	@scripts/test/fuzz.sh --minutes $(MINUTES) $(TARGET)
 
 ## Runs the tests under the thread and address sanitizers.
 sanitize:

@@ -16,7 +16,10 @@ let language: [SwiftSetting] = [.swiftLanguageMode(.v6), .enableUpcomingFeature(
 // A debug build attributes glibc's types to whichever C module a batch of files loads first, and would reject them.
 let imports: [SwiftSetting] = [.enableUpcomingFeature("MemberImportVisibility", .when(configuration: .release))]
 let warnings: [SwiftSetting] = warningsAreErrors ? [.treatAllWarnings(as: .error)] : []
-let strict = language + imports + warnings
+/// Set by `make fuzz`. It instruments only this package's code, which is where the fuzzer should spend its time.
+let isFuzzing = Context.environment["VIKDB_FUZZ"] == "1"
+let sanitizers = "-sanitize=fuzzer,address"
+let strict = language + imports + warnings + (isFuzzing ? [.unsafeFlags([sanitizers])] : [])
 
 /// In a release build, the tests' own code gets no optimisation and no debug information, which saves minutes. What
 /// they test is optimised. SwiftPM appends `-g`, so only a flag for the frontend turns debug information off. A
@@ -198,6 +201,17 @@ let package = Package(
                 .map { "Support/\($0)" }),
     ]
 )
+
+if isFuzzing {
+    package.targets += [
+        .systemLibrary(name: "CVikLibFuzzer", path: "Tests/Support/LibFuzzer"),
+        .executableTarget(
+            name: "VikFuzz", dependencies: ["CVikLibFuzzer", "VikFuzzTestSupport"], path: "Tests/Tools/VikFuzz",
+            swiftSettings: strict,
+            // The default linker, gold, crashes on instrumented code.
+            linkerSettings: [.unsafeFlags([sanitizers, "-use-ld=lld"])]),
+    ]
+}
 
 // SwiftPM recompiles a target only if a direct dependency changes, but the layout of its types in memory also depends
 // on the indirect ones. So those become direct. Each target is listed after its dependencies.

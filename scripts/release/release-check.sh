@@ -46,7 +46,7 @@ for seed in 1 2 3; do
 done
 check make install-check PART=dependency
 for target in released-client-check instruction-check simulation-check soak etcd-check archive-check monitoring-check \
-    deb deb-check container-check docs sanitize; do
+    deb deb-check container-check docs sanitize fuzz; do
     check make "$target"
 done
 exit "$status"

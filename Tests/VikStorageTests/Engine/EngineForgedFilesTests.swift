@@ -50,6 +50,30 @@ struct EngineForgedFilesTests {
         #expect(throws: expected) { _ = try engine.view().stateHash() }
     }
 
+    @Test func mergeOfKeysThatAreOutOfOrderFails() throws {
+        let fileSystem = MemoryFileSystem()
+        var log = TestLog()
+        for key in ["a", "b", "c"] { try log.put(key, "value") }
+        do {
+            let engine = try open(fileSystem)
+            try log.bringUp(engine)
+            try engine.flush()
+        }
+        var table = try TableBytes(in: "/db", fileSystem)
+        let block = try #require(table.dataBlocks.first)
+        let second = try #require(table.bytes[block.contents].firstIndex(of: UInt8(ascii: "b")))
+        table.bytes[second] = UInt8(ascii: "d")
+        table.seal(block)
+        try table.write(to: fileSystem)
+
+        let engine = try open(fileSystem)
+        try log.put("bb", "value")
+        try log.bringUp(engine)
+        engine.requestMerge()
+        let error = #expect(throws: StorageError.self) { try engine.flush() }
+        #expect(error?.description.contains("keys are out of order") == true)
+    }
+
     /// Tables of the previous format version, and of a future one.
     @Test(arguments: [UInt32(1), 14])
     func anotherVersionOfTablesIsRejected(_ version: UInt32) throws {

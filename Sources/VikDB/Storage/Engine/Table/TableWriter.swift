@@ -56,9 +56,16 @@ final class TableWriter {
     /// Size of the file so far in bytes, including the index, which is written at the end.
     var fileBytes: UInt64 { outputOffset + UInt64(output.readableBytes + data.bytes + index.bytes) }
 
-    /// Adds an internal key, which must follow the previous one.
+    /// Reads do not check the order of a table's keys, so a merge is the first to notice.
+    private var keysOutOfOrder: StorageError {
+        .corrupt(
+            path: file.path, offset: fileBytes,
+            reason: "it is merged from a table whose keys are out of order; vikdb check names that table")
+    }
+
+    /// Adds an internal key, which must follow the previous one. Only a history table may have a key twice.
     ///
-    /// - Throws: ``StorageError`` if the file cannot be written.
+    /// - Throws: ``StorageError`` if the key is out of order, or the file cannot be written.
     func add(_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) throws(StorageError) {
         let stem = InternalKey.stem(key)
         var isNewKey = true
@@ -67,9 +74,7 @@ final class TableWriter {
         } else {
             let order = InternalKey.compareStems(InternalKey.stem(data.lastKey), stem)
             isNewKey = order < 0
-            precondition(
-                isNewKey || isHistory && InternalKey.compare(data.lastKey, key) < 0,
-                "a table has its keys in ascending order, and a live one has each once")
+            guard isNewKey || isHistory && InternalKey.compare(data.lastKey, key) < 0 else { throw keysOutOfOrder }
         }
         if let block = unindexed {
             addToIndex(

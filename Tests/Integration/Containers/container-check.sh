@@ -3,8 +3,8 @@
 #
 #     Tests/Integration/Containers/container-check.sh                     everything
 #     Tests/Integration/Containers/container-check.sh image compose       some of: image, compose, kubernetes, recovery
-#     VIKDB_BINARIES=.build/release scripts/…        packs these programs instead of compiling in the image
-#     BUILD_FLAGS='-v /mirror:/mirror' DEBIAN_MIRROR=http://… scripts/…       for buildah and debootstrap
+#     VIKDB_BINARIES=.build/release …-check.sh        packs these programs instead of compiling in the image
+#     BUILD_FLAGS='-v /mirror:/mirror' DEBIAN_MIRROR=http://… …-check.sh       for buildah and debootstrap
 set -euo pipefail
 cd "$(dirname "$0")/../../.."
 

@@ -6,7 +6,7 @@
 #     Tests/Integration/Install/fresh-system-check.sh
 #     SYSTEM=DIR Tests/Integration/Install/fresh-system-check.sh [STEP…]
 #         keeps the system in DIR, so that steps can be repeated
-#     SHARED='/mirror …' DEBIAN_MIRROR=http://… scripts/…   folders that the system may read; for debootstrap
+#     SHARED='/mirror …' DEBIAN_MIRROR=http://… …-check.sh   folders that the system may read; for debootstrap
 #
 # shellcheck disable=SC2317,SC2329  # The steps are called by name.
 set -euo pipefail

@@ -181,6 +181,11 @@ struct SnapshotTests {
             record { $0.space = 0 },
             record { $0.kind = 2 },
             record { $0.kind = 0 },
+            record {
+                $0.index = 0
+                $0.kind = 3
+                $0.value = head(created: 1, writes: 1)
+            },
             // Heads that are unterminated, from the future, or about to overflow.
             record {
                 $0.kind = 3

@@ -83,21 +83,21 @@ package struct SnapshotRecords {
             guard kind != .damaged else { throw malformed("a damaged record of the system space") }
         case .effects, nil: throw malformed("the unknown space \(key[0])")
         }
+        let version = InternalKey.index(key)
+        guard version >= 1, version <= index else {
+            throw malformed("written by entry \(version), but the snapshot is at entry \(index)")
+        }
         let valueBytes: Int
         switch VersionKind(rawValue: key[key.count - 1]) {
         case .put: valueBytes = value.count
         case .putWithHead where key[0] == KeySpace.user.rawValue:
-            guard let head = ValueHead(of: value), 1...InternalKey.index(key) ~= head.created,
-                1...WireLimits.maxIndex.rawValue ~= head.writes, (head.version ?? 0) < InternalKey.index(key)
+            guard let head = ValueHead(of: value), 1...version ~= head.created,
+                1...WireLimits.maxIndex.rawValue ~= head.writes, (head.version ?? 0) < version
             else { throw malformed("a damaged head") }
             valueBytes = ValueHead.value(of: value).count
         case .putWithHead, .delete, nil: throw malformed("a version of kind \(key[key.count - 1])")
         }
         guard valueBytes <= WireLimits.maxValueBytes else { throw malformed("a value of \(valueBytes) bytes") }
-        let version = InternalKey.index(key)
-        guard version >= 1, version <= index else {
-            throw malformed("written by entry \(version), but the snapshot is at entry \(index)")
-        }
         let ordinal = InternalKey.ordinal(key)
         guard ordinal < WireLimits.maxOperationsPerCommand else {
             throw malformed("written by operation \(ordinal) of its entry")

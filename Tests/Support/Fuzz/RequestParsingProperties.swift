@@ -150,7 +150,8 @@ enum RequestParsingProperties {
                 "Host: x\nContent-Length: 16\nExpect: 100-continue\nContent-Type: application/json; charset=utf-8",
                 "hOST: x\ntransfer-encoding: Chunked\nContent-Encoding: identity", "Host: x\nContent-Length: \t0 ",
                 "Host: x\nContent-Length: 020\nOrigin: null", "Host: x\nContent-Length: +20\nConnection: upgrade",
-                "Host: x\nOrigin: http://a\nSec-Fetch-Site: none\nX-Forwarded-For: b\nAccess-Control-Request-Method: PUT",
+                "Host: x\nOrigin: http://a\nSec-Fetch-Site: none\nX-Forwarded-For: b\n"
+                    + "Access-Control-Request-Method: PUT",
             ]
         ) { input in
             var random = SplitMix64(input: input)

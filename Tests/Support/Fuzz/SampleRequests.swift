@@ -32,12 +32,15 @@ enum SampleRequests {
 
     private static let transactions: [[String]] = [
         [
-            #"{"if":[{"key":"Zi9h","target":"version","op":">","value":1},{"key":"YQ==","target":"exists","value":false}],"#
-                + #""then":[{"op":"put","key":"YQ==","value":"","ttl":7,"previous":true},{"op":"delete","key":"Yg=="}],"#
+            #"{"if":[{"key":"Zi9h","target":"version","op":">","value":1},"#
+                + #"{"key":"YQ==","target":"exists","value":false}],"#
+                + #""then":[{"op":"put","key":"YQ==","value":"","ttl":7,"previous":true},"#
+                + #"{"op":"delete","key":"Yg=="}],"#
                 + #""else":[{"op":"get","key":"Zi9h"}]}"#
         ],
         [
-            #"{"if":[{"key":"Zi9h","target":"number","op":"<","value":9}],"then":[{"op":"increment","key":"Zi9h","by":5},"#
+            #"{"if":[{"key":"Zi9h","target":"number","op":"<","value":9}],"#
+                + #""then":[{"op":"increment","key":"Zi9h","by":5},"#
                 + #"{"op":"delete_range","prefix":"Zw=="},{"op":"delete_range","start_key":"YQ==","end_key":"Yg=="}]}"#
         ],
         [#"{"then":[{"op":"touch","key":"Zi9h","ttl":5,"version":2}]}"#],
@@ -81,7 +84,8 @@ enum SampleRequests {
             (
                 "kv/txn",
                 #"{"compare":[{"key":"YQ==","target":"CREATE","result":"EQUAL","create_revision":0}],"success":["#
-                    + #"{"request_put":{"key":"YQ=="}},{"request_txn":{"success":[{"request_range":{"key":"Yg=="}}]}}],"#
+                    + #"{"request_put":{"key":"YQ=="}},"#
+                    + #"{"request_txn":{"success":[{"request_range":{"key":"Yg=="}}]}}],"#
                     + #""failure":[{"request_delete_range":{"key":"YQ=="}}]}"#
             )
         ],

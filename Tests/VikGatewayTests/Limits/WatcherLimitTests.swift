@@ -25,7 +25,7 @@ import VikTestSupport
         return nil
     }
 
-    @Test(arguments: [nil, 1, 8]) func limitDoesNotDependOnTheThreads(threads: Int?) throws {
+    @Test(arguments: [nil, 1, 8]) func watcherLimitIsTheSameWithAnyNumberOfThreads(threads: Int?) throws {
         try Self.withLimitOfSixWatchers(threads: threads) { node in
             var watchers = try (0..<7).compactMap { _ in try Self.watch(node) }
             #expect(watchers.count == 6)

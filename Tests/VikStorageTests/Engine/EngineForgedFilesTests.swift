@@ -18,12 +18,30 @@ struct EngineForgedFilesTests {
         try Engine.open(directory: "/db", fileSystem: fileSystem, options: Self.options)
     }
 
-    private func integer<Number: FixedWidthInteger>(_ bytes: [UInt8], at offset: Int) -> Number {
-        ByteBuffer(bytes: bytes).getInteger(at: offset)!
-    }
+    /// Changes the manifest's only edit. An engine that has just been opened has such a manifest.
+    ///
+    /// - Returns: the manifest's path.
+    private func forgeManifest(_ fileSystem: MemoryFileSystem, _ change: (inout [UInt8]) throws -> Void) throws
+        -> String
+    {
+        _ = try open(fileSystem)
+        let name = try #require(try fileSystem.list("/db").first { $0.hasPrefix("MANIFEST") })
+        let number = try #require(UInt64(name.dropFirst("MANIFEST-".count)))
+        let path = "/db/" + name
+        let recordOffset: UInt64 = 24
+        var edit = Array(try #require(fileSystem.contents(of: path)).dropFirst(Int(recordOffset) + 16))
+        try change(&edit)
 
-    private func write(_ bytes: ByteBuffer, to path: String, at offset: Int, _ fileSystem: MemoryFileSystem) throws {
-        try fileSystem.open(path, .readWrite).write(bytes, at: UInt64(offset))
+        let length = UInt32(edit.count)
+        let durable: UInt64 = 0
+        var place = ByteBuffer()
+        place.writeMultipleIntegers(number, recordOffset, length, durable)
+        let checksum = Checksum.crc32(ByteBuffer(bytes: edit), seed: Checksum.crc32(place))
+        var record = ByteBuffer()
+        record.writeMultipleIntegers(length, checksum, durable)
+        record.writeBytes(edit)
+        try fileSystem.open(path, .readWrite).write(record, at: recordOffset)
+        return path
     }
 
     @Test func aKeyOfAnUnknownSpaceIsCorrupt() throws {
@@ -74,6 +92,57 @@ struct EngineForgedFilesTests {
         #expect(error?.description.contains("keys are out of order") == true)
     }
 
+    @Test func mergeReadsNothingBeyondAValueWhoseHeadIsCutOff() throws {
+        let fileSystem = MemoryFileSystem()
+        var log = TestLog()
+        try log.put("a", "")
+        do {
+            let engine = try open(fileSystem)
+            try log.bringUp(engine)
+            try engine.flush()
+        }
+        var table = try TableBytes(in: "/db", fileSystem)
+        let block = try #require(table.dataBlocks.first)
+        // The key's last byte is its kind, and 3 announces a head. Only the block's restarts follow the empty value.
+        let kind = block.contents.upperBound - 9
+        try #require(table.bytes[kind] == 1)
+        table.bytes[kind] = 3
+        table.seal(block)
+        try table.write(to: fileSystem)
+
+        let engine = try open(fileSystem)
+        for key in ["0", "b"] { try log.put(key, "value") }
+        try log.bringUp(engine)
+        engine.requestMerge()
+        try engine.flush()
+        #expect(throws: StorageError.self) { _ = try engine.view().execute(.get(key: Array("a".utf8))) }
+    }
+
+    @Test func pruningSurvivesATombstoneOfEntry0() throws {
+        let fileSystem = MemoryFileSystem()
+        func openEngine() throws -> Engine {
+            try Engine.open(directory: "/db", fileSystem: fileSystem, options: .tinyWithHistory())
+        }
+        var log = try HistoryLog(seed: 1)
+        try log.append(Command.put(key: [1], value: [1]))
+        try log.append(Command.delete(key: [1]))
+        let deletedAt = log.last
+        for value in [[4], [5]] as [[UInt8]] { try log.append(Command.put(key: [1], value: value)) }
+        try log.write(0, to: try openEngine())
+        var history = try TableBytes(in: "/db", fileSystem)
+        // The end of the tombstone's key: the last byte of its index, its ordinal and its kind.
+        let tombstone = try #require(history.bytes.firstRange(of: [UInt8(deletedAt.rawValue), 0, 0, 0, 0, 2]))
+        history.bytes[tombstone.lowerBound] = 0
+        history.seal(try #require(history.dataBlocks.first))
+        try history.write(to: fileSystem)
+
+        let engine = try openEngine()
+        try log.append(HistoryCommand.forget(through: deletedAt).encoded(), kind: .history)
+        try log.write(0, to: engine)
+        #expect(try !fileSystem.exists(history.path))
+        try engine.expectState(log.states[4], at: 4, keys: [[1]])
+    }
+
     /// Tables of the previous format version, and of a future one.
     @Test(arguments: [UInt32(1), 14])
     func anotherVersionOfTablesIsRejected(_ version: UInt32) throws {
@@ -109,32 +178,63 @@ struct EngineForgedFilesTests {
         _ = try open(fileSystem)
     }
 
-    @Test func anImpossibleNextFileNumberIsCorrupt() throws {
+    /// The offsets are those of the flushed index, its term, and the next file number.
+    @Test(arguments: [1, 9, 18] as [Int], [.max, .max - 1, 1 << 63 + 1] as [UInt64])
+    func manifestWithAnImpossibleNumberIsCorrupt(offset: Int, number: UInt64) throws {
         let fileSystem = MemoryFileSystem()
-        _ = try open(fileSystem)
-        let name = try #require(try fileSystem.list("/db").first { $0.hasPrefix("MANIFEST") })
-        let path = "/db/" + name
-        let manifest = try #require(fileSystem.contents(of: path))
-        // Header, record header, then the flushed position and the next file number.
-        let record = 24
-        let payload = 40
-        let field = payload + 17
-        try #require(manifest[field] == 2)
-        let length: UInt32 = integer(manifest, at: record)
-        let durable: UInt64 = integer(manifest, at: record + 8)
-        try #require(length == 26)
-        let number = try #require(UInt64(name.dropFirst(9)))
-        for next in [.max, .max - 1, 1 << 63 + 1] as [UInt64] {
-            var forged = ByteBuffer(bytes: manifest[payload...])
-            forged.setInteger(next, at: 18)
-            var place = ByteBuffer()
-            place.writeMultipleIntegers(number, UInt64(record), length, durable)
-            try write(forged, to: path, at: payload, fileSystem)
-            let checksum = Checksum.crc32(forged, seed: Checksum.crc32(place))
-            try write(ByteBuffer(integer: checksum), to: path, at: record + 4, fileSystem)
-            #expect(throws: StorageError.corrupt(path: path, offset: 24, reason: "the edit is malformed")) {
-                _ = try open(fileSystem)
+        let path = try forgeManifest(fileSystem) { edit in
+            edit.replaceSubrange(offset..<offset + 8, with: ByteBuffer(integer: number).readableBytesView)
+        }
+        #expect(throws: StorageError.corrupt(path: path, offset: 24, reason: "the edit is malformed")) {
+            _ = try open(fileSystem)
+        }
+    }
+
+    @Test func manifestThatListsATableTwiceIsCorrupt() throws {
+        let fileSystem = MemoryFileSystem()
+        var log = TestLog()
+        try log.put("key", "value")
+        do {
+            let engine = try open(fileSystem)
+            try log.bringUp(engine)
+            try engine.flush()
+        }
+        // The table follows the flushed position and the next file number.
+        let path = try forgeManifest(fileSystem) { edit in edit += edit.dropFirst(17 + 9) }
+
+        let reason = "the edit is inconsistent: a table is listed twice"
+        #expect(throws: StorageError.corrupt(path: path, offset: 24, reason: reason)) { _ = try open(fileSystem) }
+    }
+
+    @Test func mergeOfATableWithKeysOutsideItsListedRangeFails() throws {
+        let fileSystem = MemoryFileSystem()
+        var log = TestLog()
+        func openEngine(mergingAt tables: Int) throws -> Engine {
+            try Engine.open(fileSystem) { options in
+                options.level0MergeTables = tables
+                // Otherwise a merge would include the small table beside its range.
+                options.maxTableBytes = 1
             }
         }
+        func flush(_ keys: [String], mergingAt tables: Int) throws {
+            let engine = try openEngine(mergingAt: tables)
+            for key in keys { try log.put(key, "value") }
+            try log.bringUp(engine)
+            try engine.flush()
+        }
+        // This leaves "key-m" on level 1, and two tables on level 0, which the manifest lists first.
+        try flush(["key-m"], mergingAt: 1)
+        try flush(["key-a", "key-m"], mergingAt: 3)
+        try flush(["key-a"], mergingAt: 3)
+        _ = try forgeManifest(fileSystem) { edit in
+            let largest = try #require(edit.firstRange(of: Array("key-m".utf8)))
+            edit.replaceSubrange(largest, with: "key-b".utf8)
+        }
+        let tablesBefore = try fileSystem.list("/db").filter { $0.hasSuffix(".sst") }
+
+        let engine = try openEngine(mergingAt: 2)
+        let error = #expect(throws: StorageError.self) { try engine.runJobs() }
+        #expect(error?.description.contains("it does not match the tables") == true)
+        #expect(try fileSystem.list("/db").filter { $0.hasSuffix(".sst") } == tablesBefore)
     }
 }

@@ -82,7 +82,11 @@ package struct ValueHead: Equatable {
     /// The oldest table format that can hold this value's head, judged by its number of fields and its lease.
     @inline(__always)
     static func tableVersion(of stored: UnsafeRawBufferPointer) -> UInt32 {
-        let fieldCount = Int(stored[0]) / fieldBytes
+        // A merge copies a damaged head as it is.
+        guard let length = stored.first.map(Int.init), length < stored.count else {
+            return TableFooter.versionWithHeads
+        }
+        let fieldCount = length / fieldBytes
         // Every head has the fields `created` and `writes`.
         if fieldCount <= 2 { return TableFooter.versionWithHeads }
         let lastField = 1 + (fieldCount - 1) * fieldBytes
@@ -94,10 +98,10 @@ package struct ValueHead: Equatable {
         return isLargeLeaseID ? TableFooter.versionWithLeaseIDs : TableFooter.versionWithLifetimes
     }
 
-    /// The bytes after the head of a stored value, which must already have been validated.
+    /// The bytes after the head of a stored value; none if the head is cut off.
     @inline(__always)
     package static func value(of stored: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer {
-        UnsafeRawBufferPointer(rebasing: stored.dropFirst(1 + Int(stored[0])))
+        UnsafeRawBufferPointer(rebasing: stored.dropFirst(1 + Int(stored.first ?? 0)))
     }
 
     /// Returns `value` prefixed with this head.

@@ -66,7 +66,7 @@ final class HistoryMerge {
         let newestElsewhere = try others.newestIndex(of: key, upTo: writer.oldest) ?? 0
         guard newestElsewhere <= index else { return }
         // The older versions among the inputs are left out, so a tombstone may have nothing left to hide.
-        if InternalKey.isDelete(key), try others.newestIndex(of: key, upTo: index - 1) == nil { return }
+        if InternalKey.isDelete(key), try others.newestIndex(of: key, upTo: index.rewound(by: 1)) == nil { return }
         writer.add(key, value, hiddenBy: newer)
     }
 

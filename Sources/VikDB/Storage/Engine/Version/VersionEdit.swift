@@ -120,6 +120,9 @@ extension VersionEdit {
                         until: LogIndex(rawValue: until), time: UnixTime(seconds: seconds)))
             }
         }
+        let indexes: [LogIndex] = [flushed?.index, installed, oldest].compactMap(\.self) + addedHistory.map(\.until)
+        guard indexes.allSatisfy({ $0 <= WireLimits.maxIndex }) else { throw .malformed }
+        if let flushed, flushed.term > WireLimits.maxTerm { throw .malformed }
     }
 
     private static func readTable(from buffer: inout ByteBuffer) throws(EditError) -> TableMetadata {

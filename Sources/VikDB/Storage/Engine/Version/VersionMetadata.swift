@@ -94,6 +94,7 @@ package struct VersionMetadata: Equatable, Sendable {
         let oldestKept: LogIndex = edit.oldest ?? .max
         history = (history + edit.addedHistory).filter { $0.until > oldestKept }
             .sorted { ($0.until, $0.table.number) < ($1.until, $1.table.number) }
+        guard Set(allTables.map(\.number)).count == tableCount else { return "a table is listed twice" }
         levels[0].sort { $0.number > $1.number }
         for level in levels.indices.dropFirst() {
             levels[level].sort { InternalKey.precedes($0.smallest, $1.smallest) }

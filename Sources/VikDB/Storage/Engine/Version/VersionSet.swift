@@ -76,14 +76,14 @@ struct VersionSet {
 
     /// Makes `edit` durable and makes the resulting version current.
     ///
-    /// - Throws: ``StorageError`` if a new table cannot be opened or the edit cannot be made durable. The current
-    ///   version stays, but after a failed append a restart may find the new one.
+    /// - Throws: ``StorageError`` if the edit conflicts with the version, a new table cannot be opened, or the edit
+    ///   cannot be made durable. The current version stays, but after a failed append a restart may find the new one.
     mutating func apply(_ edit: VersionEdit) throws(StorageError) {
         var tables = openTables
         let new = (edit.added.map(\.table) + edit.addedHistory.map(\.table)).filter { tables[$0.number] == nil }
         var metadata = current.metadata
-        if let reason = metadata.apply(edit) { preconditionFailure("an edit contradicts the version: \(reason)") }
         do throws(StorageError) {
+            if let conflict = metadata.apply(edit) { throw manifestMismatch(conflict) }
             for table in new { tables[table.number] = try Table.open(table, in: storage) }
             if !new.isEmpty { try storage.syncNames() }
         } catch {
@@ -97,6 +97,13 @@ struct VersionSet {
             throw error
         }
         makeCurrent(metadata, tables)
+    }
+
+    /// A merge is planned from the key ranges in the manifest. If a table holds other keys, its result does not fit.
+    private func manifestMismatch(_ conflict: String) -> StorageError {
+        .corrupt(
+            path: EngineFile.manifest(manifest.number).path(in: directory), offset: 0,
+            reason: "it does not match the tables, since after a change \(conflict); vikdb check names the table")
     }
 
     /// Drops all history tables without writing anything, because a full disk may have no room for an edit. If the node

@@ -27,15 +27,15 @@ package enum WireLimits {
     package static let maxJoinReplyBodyBytes = 8_192
     /// Maximum size of a Hello's body, in bytes, in this and every later version.
     package static let maxHelloBodyBytes = 1_024
-    /// Highest term accepted from a peer: far above any real one, and far enough below 2^64 that arithmetic on it
-    /// cannot overflow.
+    /// Highest term accepted from a peer or a file: far above any real one, and far enough below 2^64 that arithmetic
+    /// on it cannot overflow.
     package static let maxTerm = Term(rawValue: 1 << 62)
     /// Elections never take a cluster beyond this term: at a thousand per second that would take 70 million years.
     package static let maxElectedTerm = Term(rawValue: 1 << 61)
     /// Beyond ``maxElectedTerm``, how far a message's term may be ahead of the node's own. This keeps the remaining
     /// terms from being exhausted.
     package static let maxTermLeap: UInt64 = 1 << 24
-    /// Highest log index accepted from a peer, for the same reason as ``maxTerm``.
+    /// Highest log index accepted from a peer or a file, for the same reason as ``maxTerm``.
     package static let maxIndex = LogIndex(rawValue: 1 << 62)
     /// A cluster that begins with old data skips at least this many indexes.
     package static let minRestoreLeap: Int = 1 << 19

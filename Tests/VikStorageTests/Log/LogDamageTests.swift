@@ -50,6 +50,43 @@ import VikWire
         }
     }
 
+    @Test(arguments: [(UInt64.max, 1), (1, UInt64.max)] as [(UInt64, UInt64)])
+    func entryWithAnImpossibleIndexOrTermIsCorrupt(index: UInt64, term: UInt64) throws {
+        let fileSystem = MemoryFileSystem()
+        let (log, _) = try openLog(fileSystem)
+        try log.append([logEntry(1), logEntry(2)])
+        try log.close()
+        let file = try fileSystem.open("/wal/00000001.log", .readWrite)
+        let start = UInt64(LogSegment.headerBytes)
+        // The header of a record has 32 bytes, and each of these entries 64.
+        var record = try file.bytes(at: start, count: 32 + 2 * 64)
+        record.setInteger(term, at: 32 + 8)
+        record.setInteger(index, at: 32 + 16)
+        record.setInteger(Checksum.crc32(ByteBuffer(record.readableBytesView.dropFirst(4))), at: 0)
+        try file.write(record, at: start)
+
+        let reason = "the entry's index or term is impossible"
+        #expect(throws: StorageError.corrupt(path: file.path, offset: start + 32, reason: reason)) {
+            _ = try openLog(fileSystem)
+        }
+    }
+
+    /// The offsets are those of the save number, the term and the commit index.
+    @Test(arguments: [16, 24, 40]) func hardStateWithAnImpossibleNumberIsCorrupt(offset: Int) throws {
+        let fileSystem = MemoryFileSystem()
+        try openLog(fileSystem).0.close()
+        let file = try fileSystem.open("/wal/hard-state", .readWrite)
+        var copy = try file.bytes(at: 0, count: 60)
+        copy.setInteger(UInt64.max - 1, at: offset)
+        copy.writeInteger(Checksum.crc32(copy))
+        try file.write(copy, at: 0)
+
+        let reason = "the hard state has an impossible number"
+        #expect(throws: StorageError.corrupt(path: file.path, offset: 0, reason: reason)) {
+            _ = try openLog(fileSystem)
+        }
+    }
+
     /// Without the mark of a clean close, damage in the last group is taken for a torn write. Earlier damage never is.
     @Test(.needsReleaseBuild) func aFlippedBitBeforeTheLastGroupIsNeverTakenForATornWrite() throws {
         let (image, entries, synced) = try makeLog(isClosed: false)

@@ -150,6 +150,9 @@ package struct HardStateFile: Sendable {
         guard version == Self.version else {
             throw .incompatible(path: file.path, reason: "hard state format \(version) is not known")
         }
+        guard max(sequence, commit) <= WireLimits.maxIndex.rawValue, term <= WireLimits.maxTerm.rawValue else {
+            throw .corrupt(path: file.path, offset: offset, reason: "the hard state has an impossible number")
+        }
         // A misdirected write: this copy belongs to the other slot.
         guard sequence % 2 == slot else { return nil }
         return Copy(

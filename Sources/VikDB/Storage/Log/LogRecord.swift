@@ -72,17 +72,22 @@ package struct LogRecord {
         while rest.readableBytes > 0 {
             let consumed = Self.headerBytes + body.readableBytes - rest.readableBytes
             let offset = UInt64(position.offset) + UInt64(consumed)
+            let entry: Entry
             do {
-                entries.append(try Entry(from: &rest))
+                entry = try Entry(from: &rest)
             } catch .unknown(let field, let value) {
                 throw .incompatible(
                     path: path, reason: "the entry at offset \(offset) has the unknown \(field) \(value)")
             } catch {
                 throw .corrupt(path: path, offset: offset, reason: error.description)
             }
-            if entries.count > 1, entries[entries.count - 1].index != entries[entries.count - 2].index + 1 {
+            guard entry.index <= WireLimits.maxIndex, entry.term <= WireLimits.maxTerm else {
+                throw .corrupt(path: path, offset: offset, reason: "the entry's index or term is impossible")
+            }
+            if let previous = entries.last?.index, entry.index != previous + 1 {
                 throw .corrupt(path: path, offset: offset, reason: "the entry's index is out of sequence")
             }
+            entries.append(entry)
         }
         return entries
     }

@@ -67,9 +67,9 @@ package struct LogSegment: Equatable, Sendable {
                 path: path, reason: "log format \(version) is not known, this build reads \(Self.version)")
         }
         guard number == nil || found == number else { throw corrupt("the header belongs to segment \(found)") }
-        guard oldest >= 1, oldest <= found, size >= Self.headerBytes, baseIndex <= WireLimits.maxIndex.rawValue else {
-            throw corrupt("the segment's header contradicts itself")
-        }
+        guard oldest >= 1, oldest <= found, size >= Self.headerBytes, baseIndex <= WireLimits.maxIndex.rawValue,
+            baseTerm <= WireLimits.maxTerm.rawValue
+        else { throw corrupt("the segment's header contradicts itself") }
         let fileSize = try file.size()
         guard fileSize >= UInt64(size) else { throw corrupt("the file is shorter than its header says", at: fileSize) }
         self.init(

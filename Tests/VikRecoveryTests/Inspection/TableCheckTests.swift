@@ -11,6 +11,7 @@ struct TableCheckTests {
     enum Forgery: CaseIterable {
         case filterDenies, filterOfHalfALine, keysOutOfOrder, keyOfTheNextBlock, unknownKind, tombstoneWithValue
         case entryToCome, keyBehindItsIndexEntry, blocksSwapped, restartOfAnotherKey, otherProperties
+        case unknownClusterRecord
 
         /// Changes the table; returns the expected finding and the block that it names.
         func apply(to table: inout TableBytes) -> (offset: Int, reason: String) {
@@ -55,6 +56,12 @@ struct TableCheckTests {
                 table.bytes[keyEnd - 1] = 2
                 table.seal(first)
                 return (0, "a tombstone with a value")
+            case .unknownClusterRecord:
+                // A plain put in the space of cluster records, with a tag that none of them has.
+                table.set(UInt16(0), at: first.offset + 8)
+                table.bytes[keyEnd - 1] = 1
+                table.seal(first)
+                return (0, "a cluster record is damaged")
             case .entryToCome:
                 table.set(UInt64(53), at: keyEnd - 13)
                 table.seal(first)

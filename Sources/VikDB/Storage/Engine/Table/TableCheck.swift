@@ -137,6 +137,9 @@ struct TableCheck {
             throw block.damaged("a version of the unknown kind \(key[key.count - 1])")
         }
         switch kind {
+        case .put where key[0] == KeySpace.system.rawValue:
+            let record = RecordFormat.kind(ofRecord: InternalKey.userKey(key), value)
+            guard record != .unknown, record != .damaged else { throw block.damaged("a cluster record is damaged") }
         case .put: break
         case .delete:
             guard value.isEmpty || ValueHead.author(ofTombstone: value) != nil else {

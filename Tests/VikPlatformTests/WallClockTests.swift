@@ -10,6 +10,11 @@ import VikWire
         return time
     }
 
+    @Test(arguments: [UnixTime.latest.seconds, 67_768_036_191_676_000, .max])
+    func timesAfterTheYear9999AreShownAsItsLastSecond(_ seconds: UInt64) {
+        #expect(WallClock.text(of: UnixTime(seconds: seconds)) == "9999-12-31T23:59:59Z")
+    }
+
     @Test func clockDoesNotLagAtTheStartOfASecond() {
         let start = preciseTime()
         // Sleeps until shortly before the next second, and then spins, so that the clock is read as that second begins.

@@ -19,9 +19,9 @@ package enum WallClock {
         return text(ofSecond: now.tv_sec) + "." + String(now.tv_nsec / 1_000_000, width: 3) + "Z"
     }
 
-    /// Formats a time as RFC 3339, in UTC.
+    /// Formats a time as RFC 3339, in UTC. That format ends at ``UnixTime/latest``, and later times are shown as that.
     package static func text(of time: UnixTime) -> String {
-        text(ofSecond: Int(clamping: time.seconds)) + "Z"
+        text(ofSecond: Int(min(time, .latest).seconds)) + "Z"
     }
 
     private static func text(ofSecond second: Int) -> String {

@@ -31,7 +31,7 @@ package struct BackupHeader: Equatable, Sendable {
     /// Reads the first ``byteCount`` bytes of `buffer`, and removes them.
     ///
     /// - Throws: `.truncated` if there are fewer, `.badChecksum` if they are damaged, `.unknown` if this is not a
-    ///   backup or has a later version.
+    ///   backup or has a later version, `.invalid` if its time is impossible.
     package init(from buffer: inout ByteBuffer) throws(WireError) {
         guard let checked = buffer.getSlice(at: buffer.readerIndex, length: Self.byteCount - 4),
             let (magic, version, flags, high, low, time, reserved, checksum) = buffer.readMultipleIntegers(
@@ -44,6 +44,7 @@ package struct BackupHeader: Equatable, Sendable {
         guard flags & ~Self.staleFlag == 0, reserved == 0 else {
             throw .unknown(field: "backup flags", value: UInt64(flags))
         }
+        guard time <= UnixTime.latest.seconds else { throw .invalid("its time is after the year 9999") }
         self.init(clusterID: ClusterID(high: high, low: low), time: UnixTime(seconds: time), isStale: flags != 0)
     }
 }

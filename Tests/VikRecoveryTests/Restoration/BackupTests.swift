@@ -50,6 +50,15 @@ import VikWire
         }
     }
 
+    @Test func backupWithAnImpossibleTimeIsDamaged() throws {
+        var header = ByteBuffer()
+        BackupHeader(clusterID: LastMember.clusterID, time: UnixTime.latest.adding(.seconds(1)), isStale: false)
+            .write(into: &header)
+        let backup = Array(header.readableBytesView) + (try LastMember().backup.dropFirst(BackupHeader.byteCount))
+        let error = #expect(throws: BackupError.self) { try LastMember.verify(backup) }
+        #expect(error?.description.contains("after the year 9999") == true)
+    }
+
     @Test func everyCutIsFound() throws {
         let backup = try LastMember().backup
         for count in backup.indices {

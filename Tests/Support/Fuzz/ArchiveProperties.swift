@@ -44,7 +44,7 @@ enum ArchiveProperties {
     }
 
     /// The input is a sequence of entries, which are renumbered to follow `backup`. If a cluster could have committed
-    /// them, their state must make a valid backup.
+    /// them, the engine must apply them, and their state must make a valid backup.
     private static func replay(_ samples: [[UInt8]], after backup: ArchiveFile, _ bytes: [UInt8]) -> FuzzProperty {
         FuzzProperty("replayed entries", samples: samples, runs: 1_000, rejection: ArchiveError.self) { input in
             let run: EntryRun = renumbered(ByteBuffer(bytes: input), after: backup)
@@ -57,9 +57,15 @@ enum ArchiveProperties {
                 ArchiveCatalog(of: backup.cluster, files: [backup, runFile]),
                 in: DirectoryStorage("/archive", fileSystem: disk), options: StoreExercise.engineOptions,
                 scratch: { MemoryFileSystem() }, report: { _ in })
-            let state: ReplayedState = try reader.state(at: nil)
+            if case .entries(let labels?) = runFile.content { _ = try? reader.state(at: .time(labels.upperBound)) }
+            let replayed = Result { () throws(ArchiveError) in try reader.state(at: nil) }
+            guard run.entries.allSatisfy({ (try? WireProperties.sendToFollower($0)) != nil }) else {
+                throw ArchiveError.unreachable("followers would reject an entry")
+            }
+            // Such an entry would stop every node.
+            if case .failure(let error) = replayed { throw FuzzProperty.Violation(reason: "\(error)") }
+            let state: ReplayedState = try replayed.get()
             try #require(state.last == run.last)
-            guard run.entries.allSatisfy({ (try? WireProperties.sendToFollower($0)) != nil }) else { return }
             var records = try state.backupReader()
             while try records.next() != nil {}
         }

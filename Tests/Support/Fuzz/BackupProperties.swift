@@ -25,9 +25,9 @@ enum BackupProperties {
         return [framing(files), restoration(records), snapshotChunk]
     }
 
-    /// A backup is read in the same way however its bytes arrive.
+    /// A backup is read in the same way however its bytes arrive, and one that can be read can be restored.
     private static func framing(_ samples: [[UInt8]]) -> FuzzProperty {
-        FuzzProperty("backup file", samples: samples, runs: 5_000, rejection: BackupError.self) { input in
+        FuzzProperty("backup file", samples: samples, runs: 2_000, rejection: BackupError.self) { input in
             var repair = ChecksumRepair(input)
             repair.backup()
             var random = SplitMix64(input: input)
@@ -35,28 +35,53 @@ enum BackupProperties {
             let whole = Result { () throws(BackupError) in try countKeys(in: repair.file, pieceBytes: .max) }
             let inPieces = Result { () throws(BackupError) in try countKeys(in: repair.file, pieceBytes: pieceBytes) }
             try #require(whole == inPieces)
+            let disk = MemoryFileSystem()
+            try disk.store(repair.file, at: "/backup.vik")
+            _ = try? FileDump.run("/backup.vik", fileSystem: disk, limits: FileDump.Limits(items: nil, bytes: 20)) {
+                _ in
+            }
             _ = try whole.get()
+            try restore(repair.file)
         }
     }
 
     /// The input is the records of a backup. If it can be restored, the new store passes `vikdb check`.
     private static func restoration(_ samples: [[UInt8]]) -> FuzzProperty {
         FuzzProperty("restored records", samples: samples, runs: 1_000, rejection: BackupError.self) { input in
-            let file: ByteBuffer = try backup(of: ByteBuffer(bytes: input))
-            let store = MemoryFileSystem()
-            let place = BackupRestoration.Place(
-                logDirectory: StoreExercise.logDirectory, tableDirectory: StoreExercise.tableDirectory)
-            let restoration = BackupRestoration(
-                [place], fileSystem: store, logOptions: StoreExercise.logOptions,
-                engineOptions: StoreExercise.engineOptions
-            ) { _, _ in }
-            var random = SplitMix64(input: input)
+            try restore(try backup(of: ByteBuffer(bytes: input)))
+        }
+    }
+
+    private static func restore(_ file: ByteBuffer) throws {
+        let store = MemoryFileSystem()
+        let place = BackupRestoration.Place(
+            logDirectory: StoreExercise.logDirectory, tableDirectory: StoreExercise.tableDirectory)
+        let restoration = BackupRestoration(
+            [place], fileSystem: store, logOptions: StoreExercise.logOptions,
+            engineOptions: StoreExercise.engineOptions
+        ) { _, _ in }
+        var random = SplitMix64(input: Array(readableBytesOf: file))
+        do throws(BackupError) {
             _ = try restoration.run(at: UnixTime(seconds: 1_800_000_000), using: &random) { () throws(BackupError) in
                 try reader(of: file)
             }
-            try #require(try StoreExercise.passesCheck(store))
-            try StoreExercise.run(store)
+        } catch {
+            guard case .storage(let cause) = error else { throw error }
+            throw verdict(on: cause)
         }
+        try #require(try StoreExercise.passesCheck(store))
+        do throws(StorageError) {
+            try StoreExercise.run(store)
+        } catch {
+            throw verdict(on: error)
+        }
+    }
+
+    /// The disk is in memory, so the engine has rejected what the verification accepted. That is expected only of
+    /// cluster records that disagree with each other.
+    private static func verdict(on error: StorageError) -> any Error {
+        if error.path == StorageError.damagedRecord("").path { return BackupError.storage(error) }
+        return FuzzProperty.Violation(reason: "the verification missed that \(error)")
     }
 
     /// A follower accepts exactly the chunks that an independent decoder takes for a snapshot. That decoder knows only

@@ -25,8 +25,8 @@ enum StoreExercise {
         return try StoreCheck.run(directories, fileSystem: store) { _ in }.isOK
     }
 
-    /// Whether the error is about the structure of a file. `vikdb check` does not look inside entries or cluster
-    /// records.
+    /// Whether the error is about the structure of a file. `vikdb check` does not apply entries, or compare
+    /// cluster records with each other.
     static func isDamagedFile(_ error: StorageError) -> Bool {
         guard case .corrupt(let path, _, _) = error else { return false }
         return path.hasPrefix(logDirectory) || path.hasPrefix(tableDirectory + "/")

@@ -1,5 +1,6 @@
 import NIOCore
 import Testing
+import VikNode
 import VikPlatform
 import VikRecovery
 import VikStorage
@@ -27,7 +28,19 @@ enum StoreProperties {
         // The input leaves out the padding between the four copies.
         let copies: [UInt8] = stride(from: 0, to: hardState.bytes.count, by: hardStateBlockBytes)
             .flatMap { hardState.bytes[$0..<$0 + hardStateCopyBytes] }
-        return segments + [property(replacing: hardState.path, in: store, sample: copies, file: hardStateFile)]
+        let hardStateProperty = property(replacing: hardState.path, in: store, sample: copies, file: hardStateFile)
+        return segments + [hardStateProperty, try checkRecord()]
+    }
+
+    /// The file `last-check` is the same after it is written again.
+    private static func checkRecord() throws -> FuzzProperty {
+        let samples: [[UInt8]] = try Fixtures.files(in: "last-check-1").map(\.bytes)
+        return FuzzProperty("last check", samples: samples, runs: 2_000, rejection: WireError.self) { input in
+            var repair = ChecksumRepair(input)
+            repair.header(size: max(4, input.count))
+            guard let record = CheckRecord(decoding: repair.file) else { throw WireError.invalid("no check record") }
+            try #require(CheckRecord(decoding: record.encoded()) == record)
+        }
     }
 
     static func tables() throws -> [FuzzProperty] {

@@ -19,8 +19,8 @@ package struct StoreReport: Sendable {
 
 /// Verifies all files of a stopped node without changing them: `vikdb check`.
 ///
-/// It reads files with the same code as a starting node, and unlike startup, it reads tables in full. It neither applies
-/// the log's entries, nor compares cluster records with each other.
+/// It reads files with the same code as a starting node, and unlike startup, it reads tables in full. It neither
+/// applies the log's entries, nor compares cluster records with each other.
 package enum StoreCheck {
     /// Reads all files, and blocks until that is done.
     ///

@@ -144,7 +144,14 @@ extension ProcessTests {
 
             machine.disk.endFaults()
 
-            try machine.restart()
+            do {
+                try machine.restart()
+            } catch {
+                // In Linux 7.3, ext4 cannot read the blocks of the failed write until it is mounted again.
+                let readFailure = "read \(machine.disk.mountPoint)/\(path): Input/output error"
+                guard format == .ext4, machine.node.log.contains(readFailure) else { throw error }
+                try machine.reboot()
+            }
             try machine.restart()
             try machine.reboot()
         }

@@ -177,7 +177,9 @@ extension Simulation {
     package func proveLiveness() {
         endFaults(restarting: true)
         clients.isIssuing = false
-        guard run(within: Self.livenessBound, until: { isSettled }) else {
+        // Disks that the profile makes slow stay so, and a node may have a snapshot to install and merge on them.
+        let settlingBound: UInt64 = profile.nanosecondsPerByte.isEmpty ? Self.livenessBound : 2 * Self.livenessBound
+        guard run(within: settlingBound, until: { isSettled }) else {
             // A bootstrap interrupted by a power loss on several nodes may need an operator.
             if oracle.committedIndex == 0, violation == nil, !profile.isBootstrapCalm { return }
             return fail("the cluster does not settle: \(nodes.map(describe).joined(separator: "; "))")

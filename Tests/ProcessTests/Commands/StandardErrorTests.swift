@@ -6,7 +6,7 @@ extension ProcessTests {
     /// Nodes whose log reader, such as docker, journald or `| less`, has stalled.
     @Suite struct StandardErrorTests {
         /// The event loop logs heavily to a full pipe. Reads, writes, probes and SIGTERM still work.
-        @Test func stalledLogReaderBlocksNeitherRequestsNorShutdown() throws {
+        @Test(.tags(.realTime)) func stalledLogReaderBlocksNeitherRequestsNorShutdown() throws {
             let pipe = UnreadPipe()
             defer { extendLifetime(pipe) }
             let flags: [String] = ["-log-level", "trace"] + ClusterProcess.stableLeaderFlags

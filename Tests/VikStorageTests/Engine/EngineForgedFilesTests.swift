@@ -18,6 +18,12 @@ struct EngineForgedFilesTests {
         try Engine.open(directory: "/db", fileSystem: fileSystem, options: Self.options)
     }
 
+    private func writeTable(of log: TestLog, to fileSystem: MemoryFileSystem) throws {
+        let engine = try open(fileSystem)
+        try log.bringUp(engine)
+        try engine.flush()
+    }
+
     /// Changes the manifest's only edit. An engine that has just been opened has such a manifest.
     ///
     /// - Returns: the manifest's path.
@@ -48,11 +54,7 @@ struct EngineForgedFilesTests {
         let fileSystem = MemoryFileSystem()
         var log = TestLog()
         for number in 0..<3 { try log.put("key\(number)", "value") }
-        do {
-            let engine = try open(fileSystem)
-            try log.bringUp(engine)
-            try engine.flush()
-        }
+        try writeTable(of: log, to: fileSystem)
         var table = try TableBytes(in: "/db", fileSystem)
         let block = try #require(table.dataBlocks.first)
         try #require(table.bytes[block.offset + 8] == 1)
@@ -72,11 +74,7 @@ struct EngineForgedFilesTests {
         let fileSystem = MemoryFileSystem()
         var log = TestLog()
         for key in ["a", "b", "c"] { try log.put(key, "value") }
-        do {
-            let engine = try open(fileSystem)
-            try log.bringUp(engine)
-            try engine.flush()
-        }
+        try writeTable(of: log, to: fileSystem)
         var table = try TableBytes(in: "/db", fileSystem)
         let block = try #require(table.dataBlocks.first)
         let second = try #require(table.bytes[block.contents].firstIndex(of: UInt8(ascii: "b")))
@@ -92,15 +90,12 @@ struct EngineForgedFilesTests {
         #expect(error?.description.contains("keys are out of order") == true)
     }
 
-    @Test func mergeReadsNothingBeyondAValueWhoseHeadIsCutOff() throws {
+    /// Only a sanitizer can notice if the merge reads beyond the value.
+    @Test func valueWithATruncatedHeadIsMergedAndStillFailsItsRead() throws {
         let fileSystem = MemoryFileSystem()
         var log = TestLog()
         try log.put("a", "")
-        do {
-            let engine = try open(fileSystem)
-            try log.bringUp(engine)
-            try engine.flush()
-        }
+        try writeTable(of: log, to: fileSystem)
         var table = try TableBytes(in: "/db", fileSystem)
         let block = try #require(table.dataBlocks.first)
         // The key's last byte is its kind, and 3 announces a head. Only the block's restarts follow the empty value.
@@ -149,11 +144,7 @@ struct EngineForgedFilesTests {
         let fileSystem = MemoryFileSystem()
         var log = TestLog()
         try log.put("key", "value")
-        do {
-            let engine = try open(fileSystem)
-            try log.bringUp(engine)
-            try engine.flush()
-        }
+        try writeTable(of: log, to: fileSystem)
         var table = try TableBytes(in: "/db", fileSystem)
         table.set(version, at: table.bytes.count - 16)
         table.sealFooter()
@@ -194,11 +185,7 @@ struct EngineForgedFilesTests {
         let fileSystem = MemoryFileSystem()
         var log = TestLog()
         try log.put("key", "value")
-        do {
-            let engine = try open(fileSystem)
-            try log.bringUp(engine)
-            try engine.flush()
-        }
+        try writeTable(of: log, to: fileSystem)
         // The table follows the flushed position and the next file number.
         let path = try forgeManifest(fileSystem) { edit in edit += edit.dropFirst(17 + 9) }
 

@@ -71,6 +71,24 @@ import VikWire
         }
     }
 
+    /// The offsets are those of the index and the term of the entry before the segment's first.
+    @Test(arguments: [32, 40]) func segmentWithAnImpossibleBaseIsCorrupt(offset: Int) throws {
+        let fileSystem = MemoryFileSystem()
+        let (log, _) = try openLog(fileSystem)
+        try log.append([logEntry(1)])
+        try log.close()
+        let file = try fileSystem.open("/wal/00000001.log", .readWrite)
+        var header = try file.bytes(at: 0, count: Int(LogSegment.headerBytes) - 4)
+        header.setInteger(UInt64.max, at: offset)
+        header.writeInteger(Checksum.crc32(header))
+        try file.write(header, at: 0)
+
+        let reason = "the segment's header contradicts itself"
+        #expect(throws: StorageError.corrupt(path: file.path, offset: 0, reason: reason)) {
+            _ = try openLog(fileSystem)
+        }
+    }
+
     /// The offsets are those of the save number, the term and the commit index.
     @Test(arguments: [16, 24, 40]) func hardStateWithAnImpossibleNumberIsCorrupt(offset: Int) throws {
         let fileSystem = MemoryFileSystem()

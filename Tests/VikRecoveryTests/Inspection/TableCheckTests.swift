@@ -1,6 +1,7 @@
 import NIOCore
 import Testing
 import VikPlatform
+import VikStorage
 import VikStorageTestSupport
 import VikTestSupport
 import VikWire
@@ -11,7 +12,7 @@ struct TableCheckTests {
     enum Forgery: CaseIterable {
         case filterDenies, filterOfHalfALine, keysOutOfOrder, keyOfTheNextBlock, unknownKind, tombstoneWithValue
         case entryToCome, keyBehindItsIndexEntry, blocksSwapped, restartOfAnotherKey, otherProperties
-        case unknownClusterRecord
+        case unknownClusterRecord, impossibleOrdinal
 
         /// Changes the table; returns the expected finding and the block that it names.
         func apply(to table: inout TableBytes) -> (offset: Int, reason: String) {
@@ -61,11 +62,15 @@ struct TableCheckTests {
                 table.set(UInt16(0), at: first.offset + 8)
                 table.bytes[keyEnd - 1] = 1
                 table.seal(first)
-                return (0, "a cluster record is damaged")
+                return (0, "a cluster record has an unknown key")
+            case .impossibleOrdinal:
+                table.set(UInt32(1_000), at: keyEnd - 5)
+                table.seal(first)
+                return (0, "a key was written by operation 1000 of its entry")
             case .entryToCome:
                 table.set(UInt64(53), at: keyEnd - 13)
                 table.seal(first)
-                return (0, "a key was written by entry 53, which the tables do not hold")
+                return (0, "a key was written by entry 53, which is not between 1 and 52")
             case .keyBehindItsIndexEntry:
                 // The last index entry holds the last key, including its log index. Change that to a later log index.
                 let last = index.offset + index.length - 4 * (blocks.count + 1) - 12 - 13
@@ -105,5 +110,17 @@ struct TableCheckTests {
         let expected = StorageError.corrupt(path: table.path, offset: UInt64(offset), reason: reason)
         #expect(report.problems.contains(expected), "\(report.problems)")
         #expect(report.problems.allSatisfy { $0.path == table.path })
+    }
+
+    @Test func configurationThatDoesNotDecodeIsFound() throws {
+        let fileSystem = try SmallStore().fileSystem
+        let engine = try Engine.open(
+            directory: SmallStore.tables, fileSystem: fileSystem, options: SmallStore.engineOptions())
+        _ = try engine.apply([Entry(index: 53, term: 2, kind: .configuration, payload: ByteBuffer(bytes: [1, 2, 3]))])
+        try engine.flush()
+
+        let path = try TableBytes(in: SmallStore.tables, fileSystem).path
+        let expected = StorageError.corrupt(path: path, offset: 0, reason: "the cluster's configuration is damaged")
+        #expect(try SmallStore.check(fileSystem).problems.contains(expected))
     }
 }

@@ -14,6 +14,10 @@ struct EngineForgedFilesTests {
         return options
     }
 
+    private static var countedPut: ByteBuffer {
+        Transaction(then: [.put(key: Array("a".utf8), value: [1], .unlimited)]).encoded()
+    }
+
     private func open(_ fileSystem: MemoryFileSystem) throws -> Engine {
         try Engine.open(directory: "/db", fileSystem: fileSystem, options: Self.options)
     }
@@ -90,16 +94,17 @@ struct EngineForgedFilesTests {
         #expect(error?.description.contains("keys are out of order") == true)
     }
 
-    /// Only a sanitizer can notice if the merge reads beyond the value.
-    @Test func valueWithATruncatedHeadIsMergedAndStillFailsItsRead() throws {
+    /// The byte 36 announces a head of four fields, for which a merge would choose a newer table format.
+    @Test(arguments: ["", String(UnicodeScalar(36))])
+    func mergeDoesNotReadBeyondAValueWithATruncatedHead(_ value: String) throws {
         let fileSystem = MemoryFileSystem()
         var log = TestLog()
-        try log.put("a", "")
+        try log.put("a", value)
         try writeTable(of: log, to: fileSystem)
         var table = try TableBytes(in: "/db", fileSystem)
         let block = try #require(table.dataBlocks.first)
-        // The key's last byte is its kind, and 3 announces a head. Only the block's restarts follow the empty value.
-        let kind = block.contents.upperBound - 9
+        // The key's last byte is its kind, and 3 announces a head. Only the block's restarts follow the value.
+        let kind = block.contents.upperBound - 9 - value.utf8.count
         try #require(table.bytes[kind] == 1)
         table.bytes[kind] = 3
         table.seal(block)
@@ -110,7 +115,39 @@ struct EngineForgedFilesTests {
         try log.bringUp(engine)
         engine.requestMerge()
         try engine.flush()
+        #expect(try TableBytes(in: "/db", fileSystem).version == 3)
         #expect(throws: StorageError.self) { _ = try engine.view().execute(.get(key: Array("a".utf8))) }
+    }
+
+    /// A table whose key "a" has a head with these fields.
+    private func forgeHead(created: UInt64, writes: UInt64, _ log: inout TestLog) throws -> MemoryFileSystem {
+        let fileSystem = MemoryFileSystem()
+        var head = ByteBuffer()
+        head.writeMultipleIntegers(UInt8(18), UInt8(1), created, UInt8(2), writes)
+        try log.append(Command.put(key: Array("a".utf8), value: Array(head.readableBytesView)))
+        try writeTable(of: log, to: fileSystem)
+        var table = try TableBytes(in: "/db", fileSystem)
+        let block = try #require(table.dataBlocks.first)
+        table.bytes[block.contents.upperBound - 9 - head.readableBytes] = 3
+        table.seal(block)
+        try table.write(to: fileSystem)
+        return fileSystem
+    }
+
+    @Test(arguments: [(0, 1), (.max, 1), (1, 0), (1, .max)] as [(UInt64, UInt64)])
+    func transactionOnAKeyWithAnImpossibleHeadFails(created: UInt64, writes: UInt64) throws {
+        var log = TestLog()
+        let engine = try open(try forgeHead(created: created, writes: writes, &log))
+        try log.append(Self.countedPut, kind: .transaction)
+        #expect(throws: StorageError.self) { try log.bringUp(engine) }
+    }
+
+    @Test func countOfWritesStopsAtItsLimit() throws {
+        var log = TestLog()
+        let engine = try open(try forgeHead(created: 1, writes: 1 << 62, &log))
+        try log.append(Self.countedPut, kind: .transaction)
+        try log.bringUp(engine)
+        #expect(try ClusterModel(of: engine).values[Array("a".utf8)]?.writes == 1 << 62)
     }
 
     @Test func pruningSurvivesATombstoneOfEntry0() throws {
@@ -176,6 +213,29 @@ struct EngineForgedFilesTests {
         let path = try forgeManifest(fileSystem) { edit in
             edit.replaceSubrange(offset..<offset + 8, with: ByteBuffer(integer: number).readableBytesView)
         }
+        #expect(throws: StorageError.corrupt(path: path, offset: 24, reason: "the edit is malformed")) {
+            _ = try open(fileSystem)
+        }
+    }
+
+    /// The tags are those of the installed snapshot and of the oldest state in the history.
+    @Test(arguments: [5, 6] as [UInt8]) func manifestWithAnImpossibleOptionalIndexIsCorrupt(tag: UInt8) throws {
+        let fileSystem = MemoryFileSystem()
+        let path = try forgeManifest(fileSystem) { edit in
+            edit += [tag] + ByteBuffer(integer: UInt64.max).readableBytesView
+        }
+        #expect(throws: StorageError.corrupt(path: path, offset: 24, reason: "the edit is malformed")) {
+            _ = try open(fileSystem)
+        }
+    }
+
+    @Test func manifestWithAnImpossibleCountOfEntriesIsCorrupt() throws {
+        let fileSystem = MemoryFileSystem()
+        var log = TestLog()
+        try log.put("key", "value")
+        try writeTable(of: log, to: fileSystem)
+        // The count follows the flushed position, the next file number, and the table's level, number and size.
+        let path = try forgeManifest(fileSystem) { edit in edit[17 + 9 + 18] = 0x80 }
         #expect(throws: StorageError.corrupt(path: path, offset: 24, reason: "the edit is malformed")) {
             _ = try open(fileSystem)
         }

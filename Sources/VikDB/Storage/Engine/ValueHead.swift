@@ -25,6 +25,8 @@ package struct ValueHead: Equatable {
     private static let fieldBytes = 9
     /// The maximum size of a head.
     static let maxBytes = 1 + Int(UInt8.max)
+    /// Where a key's count of writes stops. No real key gets there.
+    static let maxWrites: UInt64 = 1 << 62
 
     package var created: LogIndex
     package var writes: UInt64
@@ -57,8 +59,8 @@ package struct ValueHead: Equatable {
         for field in stride(from: 1, to: 1 + length, by: Self.fieldBytes) {
             let number = stored.loadUnaligned(fromByteOffset: field + 1, as: UInt64.self).bigEndian
             switch Tag(rawValue: stored[field]) {
-            case .created: created = LogIndex(rawValue: number)
-            case .writes: writes = number
+            case .created where 1...WireLimits.maxIndex.rawValue ~= number: created = LogIndex(rawValue: number)
+            case .writes where 1...Self.maxWrites ~= number: writes = number
             case .deadline where expiration == nil && number <= 2 * WireLimits.maxTime:
                 expiration = .at(ClusterTime(rawValue: number))
             case .lease where expiration == nil && number != 0: expiration = .withLease(number)
@@ -66,7 +68,7 @@ package struct ValueHead: Equatable {
                 version = LogIndex(rawValue: number)
             case .author where field + Self.fieldBytes > length && TokenID(rawValue: number).isValid:
                 author = TokenID(rawValue: number)
-            case .deadline, .lease, .version, .author, nil: return nil
+            case .created, .writes, .deadline, .lease, .version, .author, nil: return nil
             }
         }
         guard let created, let writes else { return nil }

@@ -72,36 +72,14 @@ package struct SnapshotRecords {
     private mutating func check(
         _ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer
     ) throws(SnapshotError) -> RecordFormat.Kind? {
-        var kind: RecordFormat.Kind?
-        switch KeySpace(rawValue: key[0]) {
-        case .user:
-            let bytes = InternalKey.userKey(key).count
-            guard bytes <= WireLimits.maxKeyBytes else { throw malformed("a key of \(bytes) bytes") }
-        case .system:
-            kind = RecordFormat.kind(ofRecord: InternalKey.userKey(key), value)
-            guard kind != .unknown else { throw malformed("an unknown key of the system space") }
-            guard kind != .damaged else { throw malformed("a damaged record of the system space") }
-        case .effects, nil: throw malformed("the unknown space \(key[0])")
+        let kind: RecordFormat.Kind?
+        do throws(VersionValidation.Defect) {
+            kind = try VersionValidation.validate(key, value, newest: index)
+        } catch {
+            throw malformed(error.reason)
         }
-        let version = InternalKey.index(key)
-        guard version >= 1, version <= index else {
-            throw malformed("written by entry \(version), but the snapshot is at entry \(index)")
-        }
-        let valueBytes: Int
-        switch VersionKind(rawValue: key[key.count - 1]) {
-        case .put: valueBytes = value.count
-        case .putWithHead where key[0] == KeySpace.user.rawValue:
-            guard let head = ValueHead(of: value), 1...version ~= head.created,
-                1...WireLimits.maxIndex.rawValue ~= head.writes, (head.version ?? 0) < version
-            else { throw malformed("a damaged head") }
-            valueBytes = ValueHead.value(of: value).count
-        case .putWithHead, .delete, nil: throw malformed("a version of kind \(key[key.count - 1])")
-        }
-        guard valueBytes <= WireLimits.maxValueBytes else { throw malformed("a value of \(valueBytes) bytes") }
-        let ordinal = InternalKey.ordinal(key)
-        guard ordinal < WireLimits.maxOperationsPerCommand else {
-            throw malformed("written by operation \(ordinal) of its entry")
-        }
+        guard key[0] != KeySpace.effects.rawValue else { throw malformed("it holds the effects of an entry") }
+        guard !InternalKey.isDelete(key) else { throw malformed("it is a tombstone") }
         let stem = InternalKey.stem(key)
         if !lastStem.isEmpty {
             let order = lastStem.withUnsafeBytes { InternalKey.compareStems($0, stem) }

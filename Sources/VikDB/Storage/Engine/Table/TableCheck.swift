@@ -1,3 +1,4 @@
+import NIOCore
 import VikPlatform
 import VikWire
 
@@ -133,24 +134,15 @@ struct TableCheck {
                 || isHistory && InternalKey.compare($0, key) < 0
         }
         guard isInOrder else { throw block.damaged("its keys are not in ascending order") }
-        guard let kind = VersionKind(rawValue: key[key.count - 1]) else {
-            throw block.damaged("a version of the unknown kind \(key[key.count - 1])")
+        let record: RecordFormat.Kind?
+        do throws(VersionValidation.Defect) {
+            record = try VersionValidation.validate(key, value, newest: newest ?? WireLimits.maxIndex)
+        } catch {
+            throw block.damaged(error.reason)
         }
-        switch kind {
-        case .put where key[0] == KeySpace.system.rawValue:
-            let record = RecordFormat.kind(ofRecord: InternalKey.userKey(key), value)
-            guard record != .unknown, record != .damaged else { throw block.damaged("a cluster record is damaged") }
-        case .put: break
-        case .delete:
-            guard value.isEmpty || ValueHead.author(ofTombstone: value) != nil else {
-                throw block.damaged("a tombstone with a value")
-            }
-        case .putWithHead:
-            guard ValueHead(of: value) != nil else { throw block.damaged("the head of a value is damaged") }
-        }
-        let version = InternalKey.index(key)
-        guard version >= 1, version <= (newest ?? WireLimits.maxIndex) else {
-            throw block.damaged("a key was written by entry \(version), which the tables do not hold")
+        // The engine stores a configuration as bytes, and those who receive a snapshot or a backup decode it themselves.
+        if record == .configuration, (try? Configuration(from: ByteBuffer(bytes: value))) == nil {
+            throw block.damaged("the cluster's configuration is damaged")
         }
     }
 

@@ -53,6 +53,9 @@ extension VersionEdit {
         case addedHistory = 7
     }
 
+    /// Far more than any table holds, and few enough that a sum over all tables cannot overflow.
+    private static let maxTableEntries: UInt64 = 1 << 40
+
     func write(into buffer: inout ByteBuffer) {
         if let flushed {
             buffer.writeMultipleIntegers(Tag.flushed.rawValue, flushed.index.rawValue, flushed.term.rawValue)
@@ -128,6 +131,7 @@ extension VersionEdit {
     private static func readTable(from buffer: inout ByteBuffer) throws(EditError) -> TableMetadata {
         let (number, bytes, entries) = try EditError.unwrap(
             buffer.readMultipleIntegers(as: (UInt64, UInt64, UInt64).self))
+        guard entries <= maxTableEntries else { throw .malformed }
         let smallest = try readKey(from: &buffer)
         let largest = try readKey(from: &buffer)
         return TableMetadata(number: number, fileBytes: bytes, entries: entries, smallest: smallest, largest: largest)

@@ -130,8 +130,8 @@ struct TransactionEvaluation {
         _ key: [UInt8], _ value: [UInt8], _ lifetime: Lifetime, _ ordinal: UInt32
     ) throws(StorageError) -> LeaseRejection? {
         let before = try find(key, bytes: 0)
-        var stored = StoredValue(
-            bytes: value, version: index, created: before?.created ?? index, writes: (before?.writes ?? 0) + 1)
+        let writes: UInt64 = min((before?.writes ?? 0) + 1, ValueHead.maxWrites)
+        var stored = StoredValue(bytes: value, version: index, created: before?.created ?? index, writes: writes)
         if lifetime != .unlimited || before?.expiration != nil {
             switch try expiration(of: key, before: before?.expiration, lifetime) {
             case .success(let expiration): stored.expiration = expiration

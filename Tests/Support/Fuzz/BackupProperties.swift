@@ -80,7 +80,7 @@ enum BackupProperties {
     /// The disk is in memory, so the engine has rejected what the verification accepted. That is expected only of
     /// cluster records that disagree with each other.
     private static func verdict(on error: StorageError) -> any Error {
-        if error.path == StorageError.damagedRecord("").path { return BackupError.storage(error) }
+        if StoreExercise.isBeyondChecks(error) { return BackupError.storage(error) }
         return FuzzProperty.Violation(reason: "the verification missed that \(error)")
     }
 

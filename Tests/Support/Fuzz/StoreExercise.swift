@@ -6,7 +6,8 @@ import VikStorage
 import VikTestSupport
 import VikWire
 
-/// Does with a store what a node would do: it opens it, applies its log, reads everything, and merges its tables.
+/// Does with a store what a node would do: it opens it, applies its log and further entries, reads everything,
+/// merges its tables, and takes a snapshot.
 enum StoreExercise {
     static let logDirectory: String = "/wal"
     static let tableDirectory: String = "/tables"
@@ -25,27 +26,83 @@ enum StoreExercise {
         return try StoreCheck.run(directories, fileSystem: store) { _ in }.isOK
     }
 
-    /// Whether the error is about the structure of a file. `vikdb check` does not apply entries, or compare
-    /// cluster records with each other.
-    static func isDamagedFile(_ error: StorageError) -> Bool {
-        guard case .corrupt(let path, _, _) = error else { return false }
-        return path.hasPrefix(logDirectory) || path.hasPrefix(tableDirectory + "/")
+    /// The parts of an error's text that name what neither `vikdb check` nor a backup's verification looks for.
+    private static let uncheckedFaults: [String] = [
+        "in log entry", "its history is damaged",
+        // These records refer to other records.
+        "the record of time label", "the record of the runs of time labels", "the record of an idempotency key",
+    ]
+
+    /// Whether a store that has passed its check may fail with this error.
+    static func isBeyondChecks(_ error: StorageError) -> Bool {
+        uncheckedFaults.contains { error.description.contains($0) }
     }
 
     static func run(_ store: MemoryFileSystem) throws(StorageError) {
-        let node = try RecoveredNode.open(
+        let node: RecoveredNode = try open(store)
+        let engine: Engine = node.engine
+        for entry in try entries(in: node) where entry.index > engine.appliedIndex { _ = try engine.apply([entry]) }
+        // A node rejects a read of a damaged table, and goes on to merge that table.
+        let reads = Result { () throws(StorageError) in try readEverything(in: engine) }
+        let writes = Result { () throws(StorageError) in
+            try applyFurtherEntries(to: engine, term: max(node.state.hardState.term, 1))
+        }
+        engine.requestMerge()
+        while let job = engine.takeBackgroundJob() { try job.run() }
+        try reads.get()
+        try writes.get()
+        try readEverything(in: engine)
+        try verifySnapshot(of: engine)
+    }
+
+    private static func open(_ store: MemoryFileSystem) throws(StorageError) -> RecoveredNode {
+        try RecoveredNode.open(
             logDirectory: logDirectory, tableDirectory: tableDirectory, fileSystem: store, logOptions: logOptions,
             engineOptions: engineOptions)
-        var next: LogIndex = node.state.baseIndex + 1
-        while next <= node.state.lastIndex {
-            let entries: [Entry] = try node.log.read(from: next, through: node.state.lastIndex, maxBytes: 4_096)
-            for entry in entries where entry.index > node.engine.appliedIndex { _ = try node.engine.apply([entry]) }
-            next += entries.count
+    }
+
+    private static func entries(in node: RecoveredNode) throws(StorageError) -> [Entry] {
+        var entries: [Entry] = []
+        let first: LogIndex = node.state.baseIndex + 1
+        while first + entries.count <= node.state.lastIndex {
+            entries += try node.log.read(from: first + entries.count, through: node.state.lastIndex, maxBytes: 4_096)
         }
-        try readEverything(in: node.engine)
-        node.engine.requestMerge()
-        while let job = node.engine.takeBackgroundJob() { try job.run() }
-        try readEverything(in: node.engine)
+        return entries
+    }
+
+    /// The fixture's entries use every feature, and so read every kind of record. The first is its configuration,
+    /// which enables them all.
+    private static let furtherEntries: Result<[Entry], any Error> = Result {
+        try entries(in: try open(try StoreProperties.loadFixture().store)).filter { entry in
+            // No cluster goes back to this older form of label once it has used the newer one.
+            guard entry.kind == .history, case .label = try HistoryCommand(from: entry.payload) else { return true }
+            return false
+        }
+    }
+
+    private static func applyFurtherEntries(to engine: Engine, term: Term) throws(StorageError) {
+        guard let entries = try? furtherEntries.get() else { preconditionFailure("the fixture cannot be read") }
+        let range = RangeQuery(start: [], end: [], limit: 8, maxBytes: 1 << 20)
+        let rewrites: [(kind: EntryKind, payload: ByteBuffer)] = try engine.view().page(range).items.map { item in
+            let touch = Transaction.Operation.touch(key: item.key, ttl: .seconds(1), version: nil)
+            return (.transaction, Transaction(then: [touch, .put(key: item.key, value: [1], .unlimited)]).encoded())
+        }
+        for (kind, payload) in entries.map({ ($0.kind, $0.payload) }) + rewrites {
+            guard engine.appliedIndex < WireLimits.maxIndex else { return }
+            _ = try engine.apply([Entry(index: engine.appliedIndex + 1, term: term, kind: kind, payload: payload)])
+        }
+    }
+
+    /// Otherwise no new member could join, and no backup could be restored.
+    private static func verifySnapshot(of engine: Engine) throws(StorageError) {
+        let reader: SnapshotReader = engine.snapshotReader()
+        var records = SnapshotRecords(of: reader.index)
+        while let chunk = try reader.next(targetBytes: 1 << 20) {
+            let outcome: Result<Void, SnapshotError> = chunk.withUnsafeReadableBytes { bytes in
+                Result { () throws(SnapshotError) in try records.forEach(in: bytes) { _, _ in } }
+            }
+            if case .failure(let error) = outcome { throw .incompatible(path: tableDirectory, reason: "\(error)") }
+        }
     }
 
     private static func readEverything(in engine: Engine) throws(StorageError) {
@@ -63,5 +120,6 @@ enum StoreExercise {
         _ = try view.execute(.leases(from: 0, limit: 100))
         _ = try view.execute(.tokens(from: "", limit: 100))
         _ = try engine.historyExtent(in: view)
+        _ = engine.statistics
     }
 }

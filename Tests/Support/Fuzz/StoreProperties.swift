@@ -61,7 +61,7 @@ enum StoreProperties {
         }
     }
 
-    private static func loadFixture() throws -> (store: MemoryFileSystem, files: [(path: String, bytes: [UInt8])]) {
+    static func loadFixture() throws -> (store: MemoryFileSystem, files: [(path: String, bytes: [UInt8])]) {
         let store = MemoryFileSystem()
         let files = try Fixtures.files(in: fixture)
         for (path, bytes) in files where path.contains("/") {
@@ -95,7 +95,7 @@ enum StoreProperties {
             do throws(StorageError) {
                 try StoreExercise.run(store)
             } catch {
-                if isIntact, StoreExercise.isDamagedFile(error) {
+                if isIntact, !StoreExercise.isBeyondChecks(error) {
                     throw FuzzProperty.Violation(reason: "the check missed that \(error)")
                 }
                 throw error

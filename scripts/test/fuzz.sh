@@ -30,7 +30,8 @@ elif [ "${1:-}" = --replay ]; then
 fi
 if [ $# = 0 ]; then set -- "${all_targets[@]}"; fi
 for target in "$@"; do
-    [[ " ${all_targets[*]} " == *" $target "* ]] || fail "$target is none of the targets: ${all_targets[*]}"
+    printf '%s\n' "${all_targets[@]}" | grep -qxF -- "$target" ||
+        fail "$target is none of the targets: ${all_targets[*]}"
 done
 
 VIKDB_FUZZ=1 "$root/scripts/build/swift-build.sh" --package-path "$root" --scratch-path "$build" --product VikFuzz
@@ -42,7 +43,8 @@ limits=(-max_len=32768 -timeout=10 -malloc_limit_mb=128 -rss_limit_mb=4096)
 if [ -n "$replayed" ]; then exec "$program" --target="$1" "${limits[@]}" "$replayed"; fi
 
 # libFuzzer turns Ctrl-C into an exit status, which would look like a failure.
-trap 'exit 130' INT
+running=
+trap '[ -z "$running" ] || kill -TERM "$running" 2>/dev/null; exit 130' INT TERM
 status=0
 for target in "$@"; do
     folder=$build/$target
@@ -50,17 +52,21 @@ for target in "$@"; do
     "$program" --target="$target" --write-samples="$folder/corpus"
     echo "$target: fuzzing for $minutes min; the log is $folder/log"
     # By default, libFuzzer lengthens its inputs so slowly that requests stay under 300 bytes.
-    if "$program" --target="$target" "${limits[@]}" -len_control=0 -max_total_time=$((minutes * 60)) \
-        -artifact_prefix="$folder/" "$folder/corpus" 2>"$folder/log"; then
+    "$program" --target="$target" "${limits[@]}" -len_control=0 -max_total_time=$((minutes * 60)) \
+        -artifact_prefix="$folder/" "$folder/corpus" 2>"$folder/log" &
+    running=$!
+    if wait "$running"; then
         awk -v target="$target" '$2 == "DONE" { print target ": " substr($1, 2) " inputs reached " $4 " edges" }' \
             "$folder/log"
     else
         status=1
         # The cause follows the last line of progress.
         awk '/^#[0-9]/ { count = 0; next } { lines[count++] = $0 }
-            END { for (i = 0; i < count && i < 30; i++) print lines[i] }' "$folder/log"
+            END { for (i = 0; i < count && i < 30; i++) print lines[i] }' "$folder/log" |
+            "${SWIFT:-swift}" demangle --simplified
         input=$(sed -n 's/.*Test unit written to //p' "$folder/log" | tail -n 1)
         echo "$target: FAILED. To see it again, run scripts/test/fuzz.sh --replay $target $(printf %q "${input:-FILE}")"
     fi
+    running=
 done
 exit "$status"

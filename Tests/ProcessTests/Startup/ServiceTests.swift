@@ -156,13 +156,15 @@ extension ProcessTests {
 
         /// A request delayed by the disk is logged with the client's trace.
         @Test func slowRequestIsLoggedAsJSONWithItsTrace() throws {
-            let node = try SingleNode(flags: ["-slow-request", "1", "-log-format", "json"], after: nil)
-            defer { extendLifetime(node) }
+            let disk = try SlowDisk()
+            let variables = disk.prefix(delayMilliseconds: 20).dropFirst().map { "'\($0)'" }.joined(separator: " ")
+            let node = try SingleNode(
+                flags: ["-slow-request", "10", "-log-format", "json"], after: "export \(variables)")
+            defer { extendLifetime((node, disk)) }
             let trace = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"
-            for _ in 0..<200 {
-                _ = try node.process.client().request(
-                    "PUT", "/raw/a", body: String(repeating: "x", count: 1 << 19), headers: ["traceparent: \(trace)"])
-                if node.process.log.contains(trace) { break }
+            _ = try node.process.client().request("PUT", "/raw/a", body: "x", headers: ["traceparent: \(trace)"])
+            try poll(for: "the slow request's line; the log:\n\(node.process.log)") {
+                node.process.log.contains(trace) ? () : nil
             }
             let objects = node.process.log.split(separator: "\n").map {
                 (try? JSONSerialization.jsonObject(with: Data($0.utf8))) as? [String: Any]

@@ -7,7 +7,7 @@ import VikTestSupport
 import VikWire
 
 /// Does with a store what a node would do: it opens it, applies its log and further entries, reads everything,
-/// merges its tables, and takes a snapshot.
+/// takes snapshots, and merges its tables.
 enum StoreExercise {
     static let logDirectory: String = "/wal"
     static let tableDirectory: String = "/tables"
@@ -52,7 +52,6 @@ enum StoreExercise {
         try reads.get()
         try writes.get()
         try readEverything(in: engine)
-        try verifySnapshot(of: engine)
     }
 
     private static func open(_ store: MemoryFileSystem) throws(StorageError) -> RecoveredNode {
@@ -82,12 +81,14 @@ enum StoreExercise {
 
     private static func applyFurtherEntries(to engine: Engine, term: Term) throws(StorageError) {
         guard let entries = try? furtherEntries.get() else { preconditionFailure("the fixture cannot be read") }
-        let range = RangeQuery(start: [], end: [], limit: 8, maxBytes: 1 << 20)
-        let rewrites: [(kind: EntryKind, payload: ByteBuffer)] = try engine.view().page(range).items.map { item in
-            let touch = Transaction.Operation.touch(key: item.key, ttl: .seconds(1), version: nil)
-            return (.transaction, Transaction(then: [touch, .put(key: item.key, value: [1], .unlimited)]).encoded())
+        let range = RangeQuery(start: [], end: [], limit: 100, maxBytes: 1 << 20)
+        let operations: [Transaction.Operation] = try engine.view().page(range).items.flatMap { item in
+            [.touch(key: item.key, ttl: .seconds(1), version: nil), .put(key: item.key, value: [1], .unlimited)]
         }
-        for (kind, payload) in entries.map({ ($0.kind, $0.payload) }) + rewrites {
+        // These come before the other entries, which may replace the keys without reading them.
+        let rewrites: [(EntryKind, ByteBuffer)] = operations.map { (.transaction, Transaction(then: [$0]).encoded()) }
+        let payloads: [(EntryKind, ByteBuffer)] = entries.map { ($0.kind, $0.payload) }
+        for (kind, payload) in payloads.prefix(1) + rewrites + payloads.dropFirst() {
             guard engine.appliedIndex < WireLimits.maxIndex else { return }
             _ = try engine.apply([Entry(index: engine.appliedIndex + 1, term: term, kind: kind, payload: payload)])
         }
@@ -121,5 +122,6 @@ enum StoreExercise {
         _ = try view.execute(.tokens(from: "", limit: 100))
         _ = try engine.historyExtent(in: view)
         _ = engine.statistics
+        try verifySnapshot(of: engine)
     }
 }

@@ -142,6 +142,23 @@ struct EngineForgedFilesTests {
         #expect(throws: StorageError.self) { try log.bringUp(engine) }
     }
 
+    @Test func transactionOnAKeyOfEntry0Fails() throws {
+        let fileSystem = MemoryFileSystem()
+        var log = TestLog()
+        try log.put("a", "")
+        try writeTable(of: log, to: fileSystem)
+        var table = try TableBytes(in: "/db", fileSystem)
+        let block = try #require(table.dataBlocks.first)
+        // The index follows the entry's lengths, the space and the key.
+        table.set(UInt64(0), at: block.offset + 8 + 2)
+        table.seal(block)
+        try table.write(to: fileSystem)
+
+        let engine = try open(fileSystem)
+        for _ in 0..<2 { try log.append(Self.countedPut, kind: .transaction) }
+        #expect(throws: StorageError.self) { try log.bringUp(engine) }
+    }
+
     @Test func countOfWritesStopsAtItsLimit() throws {
         var log = TestLog()
         let engine = try open(try forgeHead(created: 1, writes: 1 << 62, &log))

@@ -244,6 +244,19 @@ struct SnapshotTests {
         #expect(try engine.view().items().map(\.key) == [[5], [6]])
     }
 
+    /// The keys are those of the cluster's list of idempotency keys and of a token's, without the index at their end.
+    @Test(arguments: [([0x69], 20), ([0x6a, 0, 0, 0, 0, 0, 0, 0, 1], 0)] as [([UInt8], Int)])
+    func rememberedKeyOfAnImpossibleEntryIsRejected(prefix: [UInt8], valueBytes: Int) throws {
+        func append(index: UInt64) throws {
+            let key = prefix + ByteBuffer(integer: index).readableBytesView
+            let value = Array(([UInt8](repeating: 0, count: 16) + "name".utf8).prefix(valueBytes))
+            let record = TestRecord(space: 0, key: key, index: 3, value: value)
+            try Engine.open().snapshotWriter(for: 9).append(TestRecord.chunk(record))
+        }
+        try append(index: 3)
+        #expect(throws: SnapshotError.self) { try append(index: .max) }
+    }
+
     /// Truncates a small chunk at every byte, and flips every byte. The result is accepted only if it is still a valid
     /// snapshot.
     @Test func damagedChunksAreRejectedOrStillSnapshots() throws {

@@ -146,9 +146,10 @@ extension KeyVersion {
 extension StoredValue {
     /// One version of a key, with a copy of the first `limit` bytes of its value.
     ///
-    /// - Returns: nil if its head is damaged.
+    /// - Returns: nil if its head is damaged, or its index is 0. A transaction copies both into a new head.
     @inline(__always)
     package init?(_ key: UnsafeRawBufferPointer, _ stored: UnsafeRawBufferPointer, atMost limit: Int = .max) {
+        guard InternalKey.index(key) > 0 else { return nil }
         guard InternalKey.hasHead(key) else {
             self.init(bytes: Self.copy(stored, atMost: limit), version: InternalKey.index(key))
             return

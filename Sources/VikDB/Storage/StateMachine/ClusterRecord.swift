@@ -110,6 +110,7 @@ package enum ClusterRecord: Equatable {
     package init?(key: UnsafeRawBufferPointer) {
         func bytes(from offset: Int) -> UnsafeRawBufferPointer { UnsafeRawBufferPointer(rebasing: key[offset...]) }
         func number(at offset: Int) -> UInt64 { key.loadUnaligned(fromByteOffset: offset, as: UInt64.self).bigEndian }
+        func isIndex(at offset: Int) -> Bool { number(at: offset) <= WireLimits.maxIndex.rawValue }
         switch key.first.flatMap(Tag.init) {
         case .configuration where key.elementsEqual(Self.configurationKey): self = .configuration
         case .clock where key.count == 1: self = .clock
@@ -121,11 +122,12 @@ package enum ClusterRecord: Equatable {
         case .leasedKey where 10...9 + WireLimits.maxKeyBytes ~= key.count:
             self = .leasedKey(LeaseID(rawValue: number(at: 1)), [UInt8](bytes(from: 9)))
         case .firstRun where 2...1 + IdempotencyKey.maxBytes ~= key.count: self = .firstRun([UInt8](bytes(from: 1)))
-        case .idempotencyKey where key.count == 9: self = .idempotencyKey(LogIndex(rawValue: number(at: 1)))
+        case .idempotencyKey where key.count == 9 && isIndex(at: 1):
+            self = .idempotencyKey(LogIndex(rawValue: number(at: 1)))
         case .idempotencyMemory where key.count == 1: self = .idempotencyMemory
         case .ownedFirstRun where 10...9 + IdempotencyKey.maxBytes ~= key.count:
             self = .ownedFirstRun(TokenID(rawValue: number(at: 1)), [UInt8](bytes(from: 9)))
-        case .ownedIdempotencyKey where key.count == 17:
+        case .ownedIdempotencyKey where key.count == 17 && isIndex(at: 9):
             self = .ownedIdempotencyKey(TokenID(rawValue: number(at: 1)), LogIndex(rawValue: number(at: 9)))
         case .idempotencyShare where key.count == 9: self = .idempotencyShare(TokenID(rawValue: number(at: 1)))
         case .token where Token.isValid(name: bytes(from: 1)):

@@ -33,7 +33,7 @@ final class TableReader: Sendable {
         }
         if InternalKey.isDelete(data.key) { return .deleted }
         guard let value = StoredValue(data.key, data.value, atMost: target.valueBytes) else {
-            throw block.damaged("the head of a value is damaged")
+            throw block.damaged("the index or the head of a value is damaged")
         }
         return .found(value)
     }

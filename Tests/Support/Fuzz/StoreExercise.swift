@@ -28,7 +28,9 @@ enum StoreExercise {
 
     /// The parts of an error's text that name what neither `vikdb check` nor a backup's verification looks for.
     private static let uncheckedFaults: [String] = [
-        "in log entry", "its history is damaged",
+        // The check does not decode the payloads of entries.
+        "in log entry", logDirectory + ": its configuration entry",
+        "its history is damaged",
         // These records refer to other records.
         "the record of time label", "the record of the runs of time labels", "the record of an idempotency key",
     ]

@@ -140,7 +140,7 @@ struct TableCheck {
         } catch {
             throw block.damaged(error.reason)
         }
-        // The engine stores a configuration as bytes, and those who receive a snapshot or a backup decode it themselves.
+        // The shared rules leave a configuration to whoever receives the snapshot or the backup.
         if record == .configuration, (try? Configuration(from: ByteBuffer(bytes: value))) == nil {
             throw block.damaged("the cluster's configuration is damaged")
         }

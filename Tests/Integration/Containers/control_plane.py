@@ -49,7 +49,8 @@ def start(machines):
     )
     wait_for("the API server", lambda: succeeds("kubectl get --raw /readyz"))
     shared = "--kubeconfig kubeconfig --leader-elect=false --secure-port 0"
-    launch("kube-scheduler", shared)
+    # The scheduler can miss that a new pod's claim has been bound. By default it would try again after five minutes.
+    launch("kube-scheduler", shared + " --pod-max-in-unschedulable-pods-duration 5s")
     # The machines send no heartbeats.
     launch("kube-controller-manager", shared + " --controllers *,-nodelifecycle --flex-volume-plugin-dir /run/plugins")
     launch("kubectl", "proxy")

@@ -61,7 +61,12 @@ class Cluster:
         return [self.kubelet.pods[f"vikdb-{number}"] for number in range(self.size)]
 
     def wait_until_ready(self):
-        wait_for("all pods", lambda: all(pod.is_ready for pod in self.pods))
+        try:
+            wait_for("all pods", lambda: all(pod.is_ready for pod in self.pods))
+        except AssertionError:
+            # The nodes' logs cannot explain a pod that never started.
+            print(run("kubectl get pods,pvc,pv; kubectl get events --sort-by .lastTimestamp | tail -n 40"))
+            raise
 
     def change_template(self):
         run(r"perl -pi -e 's/cpu: (\d+)m/q(cpu: ).($1+1).q(m)/e' deploy/kubernetes/vikdb.yaml")

@@ -71,8 +71,8 @@ enum StoreExercise {
         return entries
     }
 
-    /// The fixture's entries use every feature, and so read every kind of record. The first is its configuration,
-    /// which enables them all.
+    /// The fixture's entries use many features, and so read the cluster's records. The first entry is the
+    /// configuration, which enables those features.
     private static let furtherEntries: Result<[Entry], any Error> = Result {
         try entries(in: try open(try StoreProperties.loadFixture().store)).filter { entry in
             // No cluster goes back to this older form of label once it has used the newer one.
@@ -96,7 +96,7 @@ enum StoreExercise {
         }
     }
 
-    /// Otherwise no new member could join, and no backup could be restored.
+    /// A store whose snapshot is rejected can neither supply a new member nor be restored from its backup.
     private static func verifySnapshot(of engine: Engine) throws(StorageError) {
         let reader: SnapshotReader = engine.snapshotReader()
         var records = SnapshotRecords(of: reader.index)

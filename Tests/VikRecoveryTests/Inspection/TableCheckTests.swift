@@ -112,7 +112,7 @@ struct TableCheckTests {
         #expect(report.problems.allSatisfy { $0.path == table.path })
     }
 
-    @Test func configurationThatDoesNotDecodeIsFound() throws {
+    @Test func checkReportsAConfigurationThatDoesNotDecode() throws {
         let fileSystem = try SmallStore().fileSystem
         let engine = try Engine.open(
             directory: SmallStore.tables, fileSystem: fileSystem, options: SmallStore.engineOptions())

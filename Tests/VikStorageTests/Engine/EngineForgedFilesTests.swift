@@ -142,7 +142,7 @@ struct EngineForgedFilesTests {
         #expect(throws: StorageError.self) { try log.bringUp(engine) }
     }
 
-    @Test func transactionOnAKeyOfEntry0Fails() throws {
+    @Test func transactionFailsOnAKeyStoredWithLogIndex0() throws {
         let fileSystem = MemoryFileSystem()
         var log = TestLog()
         try log.put("a", "")
@@ -236,7 +236,8 @@ struct EngineForgedFilesTests {
     }
 
     /// The tags are those of the installed snapshot and of the oldest state in the history.
-    @Test(arguments: [5, 6] as [UInt8]) func manifestWithAnImpossibleOptionalIndexIsCorrupt(tag: UInt8) throws {
+    @Test(arguments: [5, 6] as [UInt8]) func manifestWithAnImpossibleSnapshotOrHistoryIndexIsCorrupt(tag: UInt8) throws
+    {
         let fileSystem = MemoryFileSystem()
         let path = try forgeManifest(fileSystem) { edit in
             edit += [tag] + ByteBuffer(integer: UInt64.max).readableBytesView

@@ -72,7 +72,7 @@ import VikWire
     }
 
     /// The offsets are those of the index and the term of the entry before the segment's first.
-    @Test(arguments: [32, 40]) func segmentWithAnImpossibleBaseIsCorrupt(offset: Int) throws {
+    @Test(arguments: [32, 40]) func segmentHeaderWithAnImpossibleIndexOrTermIsCorrupt(offset: Int) throws {
         let fileSystem = MemoryFileSystem()
         let (log, _) = try openLog(fileSystem)
         try log.append([logEntry(1)])

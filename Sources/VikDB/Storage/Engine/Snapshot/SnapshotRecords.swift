@@ -73,8 +73,8 @@ package struct SnapshotRecords {
         _ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer
     ) throws(SnapshotError) -> RecordFormat.Kind? {
         let kind: RecordFormat.Kind?
-        do throws(VersionValidation.Defect) {
-            kind = try VersionValidation.validate(key, value, newest: index)
+        do throws(KeyVersionValidation.Defect) {
+            kind = try KeyVersionValidation.validate(key, value, newest: index)
         } catch {
             throw malformed(error.reason)
         }

@@ -135,12 +135,12 @@ struct TableCheck {
         }
         guard isInOrder else { throw block.damaged("its keys are not in ascending order") }
         let record: RecordFormat.Kind?
-        do throws(VersionValidation.Defect) {
-            record = try VersionValidation.validate(key, value, newest: newest ?? WireLimits.maxIndex)
+        do throws(KeyVersionValidation.Defect) {
+            record = try KeyVersionValidation.validate(key, value, newest: newest ?? WireLimits.maxIndex)
         } catch {
             throw block.damaged(error.reason)
         }
-        // The shared rules leave a configuration to whoever receives the snapshot or the backup.
+        // The shared rules do not decode a configuration, because the readers of snapshots and backups do that.
         if record == .configuration, (try? Configuration(from: ByteBuffer(bytes: value))) == nil {
             throw block.damaged("the cluster's configuration is damaged")
         }

@@ -2,7 +2,7 @@ import VikWire
 
 /// What makes one version of a key valid on its own. Snapshots, backups and `vikdb check` share these rules, so that
 /// the versions in a table that passes the check are also accepted in a snapshot of it.
-enum VersionValidation {
+enum KeyVersionValidation {
     /// Why no engine would have written a version.
     struct Defect: Error {
         let reason: String

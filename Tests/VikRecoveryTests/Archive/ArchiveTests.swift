@@ -325,6 +325,21 @@ import VikWire
         }
     }
 
+    @Test func stopStoresFetchedWritesWhileAFetchHangs() throws {
+        try withArchive { harness in
+            harness.options.interval = .seconds(3_600)
+            harness.options.maxRunBytes = 1 << 20
+            harness.options.backupInterval = .seconds(3_600)
+            harness.start()
+            try harness.run(seconds: 5, writes: 3)
+            try harness.run(seconds: 2)
+            try #require(try harness.restore(nil) < harness.cluster.lastWrite)
+            harness.archivers[0].stop()
+            while try harness.archivers[0].takeStep(of: .storing) {}
+            #expect(try harness.restore(nil) >= harness.cluster.lastWrite)
+        }
+    }
+
     @Test(arguments: [false, true]) func anyDamageToARunIsDetected(compresses: Bool) throws {
         try withFilledArchive { harness in
             let run = try #require(harness.cluster.page(after: 1, limit: 12))

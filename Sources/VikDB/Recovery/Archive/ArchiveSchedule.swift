@@ -232,11 +232,12 @@ struct ArchiveSchedule {
 
     /// Seals the buffer if it is full, if its writes have waited long enough, or if it leads to a backup.
     private mutating func sealBufferIfDue(at now: Duration) {
-        updateStream { [options, isDrained] stream, agenda in
+        updateStream { [options, shutdown] stream, agenda in
             guard stream.sealed == nil else { return }
             let isFull = stream.buffer.byteCount >= options.maxRunBytes
-            let isLastBuffer = stream.link == .ended || isDrained
-            let areWritesDue = stream.hasBufferedWrites && (now >= agenda.store || isLastBuffer)
+            // A stop does not wait for the last fetch, which may outlast the process if the cluster is down.
+            let isUrgent = stream.link == .ended || shutdown != .notRequested
+            let areWritesDue = stream.hasBufferedWrites && (now >= agenda.store || isUrgent)
             guard isFull || areWritesDue || stream.bufferLeadsToBackup else { return }
             stream.seal()
             agenda.store = now + options.interval

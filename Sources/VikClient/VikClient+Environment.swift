@@ -18,6 +18,9 @@ extension VikClient {
     }
 
     package init(environment: [String: String], configuration: Configuration = .init()) throws(VikError) {
+        guard environment["VIKDB_ENDPOINTS"] != "" else {
+            throw VikError(.invalidConfiguration, "VIKDB_ENDPOINTS is empty: list the nodes' URLs, or unset it")
+        }
         let variables = environment.filter { !$0.value.isEmpty }
         let urls = (variables["VIKDB_ENDPOINTS"] ?? "http://localhost:8080").split(separator: ",").map(String.init)
         var configuration = configuration

@@ -12,14 +12,24 @@ extension VikClient {
     public enum Point: Hashable, Sendable {
         /// The state after the write with this version.
         case version(UInt64)
-        /// The state at the start of this second.
+        /// The state at this time. Writes are dated only to the second, so a time with a fraction fails with
+        /// ``VikError/Code/badRequest`` if the keys that are read changed within its second.
         case time(Date)
 
         package var parameter: String {
             switch self {
             case .version(let version): "\(version)"
-            case .time(let time): Date(timeIntervalSince1970: time.timeIntervalSince1970.rounded(.down)).ISO8601Format()
+            case .time(let time): Self.text(of: time)
             }
+        }
+
+        private static func text(of time: Date) -> String {
+            let second: Double = time.timeIntervalSince1970.rounded(.down)
+            let text: String = Date(timeIntervalSince1970: second).ISO8601Format()
+            // Foundation's own fraction has three digits, and so would drop a smaller one.
+            let microseconds: Double = ((time.timeIntervalSince1970 - second) * 1e6).rounded(.up)
+            guard microseconds > 0 else { return text }
+            return text.dropLast() + "." + String(1_000_000 + Int(min(microseconds, 999_999))).dropFirst() + "Z"
         }
     }
 
@@ -165,7 +175,9 @@ extension VikClient {
         package let oldest: UInt64
     }
 
-    /// Reads a key as it was; nil if it did not exist then. The entry has no ``Entry/expiresIn``.
+    /// Reads a key as it was; nil if it did not exist then.
+    ///
+    /// Its ``Entry/expiresIn`` is the time that it has left now, or zero if that has passed.
     public func get(
         _ key: some VikBytesConvertible, at point: Point, consistency: Consistency = .linearizable
     ) async throws -> Entry? {
@@ -232,7 +244,7 @@ extension VikClient {
 }
 
 extension VikClient.Scan {
-    /// Lists the entries as they were. All pages show that state, without a ``snapshot()``.
+    /// Lists the entries as they were.
     public func at(_ point: VikClient.Point) -> VikClient.Scan { setting("at", point.parameter) }
 }
 

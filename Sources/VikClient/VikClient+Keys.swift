@@ -83,7 +83,8 @@ extension VikClient {
         case after(Duration)
         /// When the lease expires or is revoked.
         case with(Lease)
-        /// Keeps the key's current expiry.
+        /// Keeps the key's current expiry. The write fails with ``VikError/Code/keyNotFound`` if the key is missing,
+        /// unless its condition requires that.
         case unchanged
     }
 

@@ -3,16 +3,27 @@ import NIOCore
 extension VikClient {
     /// The entries of a range in the byte order of their keys, fetched a page at a time as you iterate.
     ///
-    /// Each page is a separate read, so later pages may reflect later writes, unless you ask for a ``snapshot()``.
+    /// All pages show the state of the first one. Later pages read it from history, and fail with
+    /// ``VikError/Code/gone`` if no node has it any more.
     public struct Scan: AsyncSequence, Sendable {
         let client: VikClient
         var parameters: [String: String]
+        var showsLatestPages: Bool = false
 
         /// From the last key to the first.
         public func descending() -> Scan { setting("order", "desc") }
 
-        /// Makes all pages show the same state. The scan fails with ``VikError/Code/gone`` if the node has dropped that
-        /// state: after a minute without a read, or sooner under pressure.
+        /// Makes each page a separate read, which shows the writes before it. Such a scan may take any time, but can
+        /// show a part of a transaction.
+        public func latestPages() -> Scan {
+            var scan = self
+            scan.showsLatestPages = true
+            return scan
+        }
+
+        /// Makes one node keep the state of the first page, so that the scan needs no history. It fails with
+        /// ``VikError/Code/gone`` if the node has dropped that state: after a minute without a read, or sooner under
+        /// pressure.
         public func snapshot() -> Scan { setting("snapshot", "true") }
 
         /// Fetches at most `count` entries per request instead of 1,000. To limit the total, use `prefix(_:)`.
@@ -84,7 +95,7 @@ extension VikClient {
             public func makeAsyncIterator() -> AsyncIterator {
                 AsyncIterator(
                     client: scan.client, hasValues: scan.parameters["keys_only"] == nil,
-                    readsHistory: scan.parameters["at"] != nil,
+                    readsHistory: scan.parameters["at"] != nil, showsLatestPages: scan.showsLatestPages,
                     path: "/kv/range?encoding=base64" + scan.parameters.map { "&\($0)=\($1)" }.joined())
             }
 
@@ -92,6 +103,7 @@ extension VikClient {
                 fileprivate let client: VikClient
                 fileprivate let hasValues: Bool
                 fileprivate let readsHistory: Bool
+                fileprivate let showsLatestPages: Bool
                 fileprivate var path: String?
                 fileprivate var hasFailed = false
 
@@ -110,10 +122,17 @@ extension VikClient {
 
                 mutating func nextPage() async throws -> RangeResponse? {
                     guard let path else { return nil }
-                    let request = readsHistory || path.contains("&pin=") ? .history(path) : APIRequest(.get, path)
+                    let namesState = readsHistory || path.contains("&pin=") || path.contains("&pages=")
+                    let request = namesState ? .history(path) : APIRequest(.get, path)
                     let page = try RangeResponse.parse(await client.sendWithinPageLimit(request))
-                    self.path = page.nextPath
+                    self.path = showsLatestPages ? page.nextPath.map(Self.withLatestPages) : page.nextPath
                     return page
+                }
+
+                /// The first page is the same either way, so only the path of a later one says which is wanted.
+                private static func withLatestPages(_ path: String) -> String {
+                    path.split(separator: "&").map { $0.hasPrefix("pages=") ? "pages=latest" : $0 }
+                        .joined(separator: "&")
                 }
             }
         }

@@ -100,8 +100,12 @@ extension VikClient {
         }
 
         /// Deletes the keys from `start` up to, but not including, `end`, within the same limit.
-        public mutating func delete(from start: some VikBytesConvertible, to end: some VikBytesConvertible) {
-            list.append(OperationBody(op: "delete_range", startKey: start.vikBytes.data, endKey: end.vikBytes.data))
+        ///
+        /// Leave out one bound for a range that is open on that side. The transaction fails if a bound is empty.
+        public mutating func delete(
+            from start: (any VikBytesConvertible)? = nil, to end: (any VikBytesConvertible)? = nil
+        ) {
+            list.append(OperationBody(op: "delete_range", startKey: start?.vikBytes.data, endKey: end?.vikBytes.data))
         }
     }
 

@@ -2,13 +2,14 @@ import Testing
 import VikClient
 
 @Suite struct ClientEnvironmentTests {
-    @Test func emptyVariablesAreUnsetAndEndpointsMayHaveSpaces() throws {
+    @Test func emptyCredentialsAreUnsetAndEndpointsMayHaveSpaces() throws {
         let db = try VikClient(environment: ["VIKDB_ENDPOINTS": "a:1, http://b:2/", "VIKDB_TOKEN_FILE": ""])
         #expect(db.endpoints.map(\.address) == ["a:1", "b:2"])
     }
 
     @Test(arguments: [
         ("VIKDB_ENDPOINTS", "ftp://a", "invalid endpoint"), ("VIKDB_TOKEN_FILE", "app.hunter2", "VIKDB_TOKEN_FILE"),
+        ("VIKDB_ENDPOINTS", "", "is empty"),
         ("VIKDB_TOKEN", "app hunter2", "token"), ("VIKDB_TLS_CERT_FILE", "a.pem", "VIKDB_TLS_KEY_FILE"),
     ])
     func invalidVariableIsAnErrorThatShowsNoSecret(name: String, value: String, cause: String) throws {

@@ -1,3 +1,4 @@
+import Foundation
 import NIOHTTP1
 import Testing
 import VikClient
@@ -120,5 +121,25 @@ import VikTestSupport
             let error = await #expect(throws: VikError.self, "\(page)") { for try await _ in db.scan() {} }
             #expect(error?.code == .unexpectedResponse)
         }
+    }
+
+    @Test func pageWhoseStateOneNodeLacksIsReadAtAnother() async throws {
+        let first = #"{"items":[],"index":5,"more":true,"next_path":"/kv/range?start=YQ&pages=5&encoding=base64"}"#
+        let last = #"{"items":[{"key":"YQ==","value":"","version":3}],"index":5}"#
+        let forgetful = try PlayedNode { path, _ in
+            if path == "/cluster/status" { return .text(.ok, #"{"replication":false}"#) }
+            return path.contains("pages=5") ? Self.gone : .text(.ok, first)
+        }
+        let other = try PlayedNode { path, _ in .text(.ok, path.contains("pages=5") ? last : first) }
+        var keys: [VikBytes] = []
+        for try await entry in VikClient.patient([forgetful.url, other.url]).scan() { keys.append(entry.key) }
+        #expect(keys == ["a"])
+        #expect(forgetful.targets.contains { $0.contains("pages=5") })
+    }
+
+    @Test(arguments: [(0, "08:00:01Z"), (0.25, "08:00:01.250000Z"), (0x1p-20, "08:00:01.000001Z")])
+    func timeKeepsItsFraction(fraction: Double, text: String) {
+        let time = Date(timeIntervalSince1970: 1_800_000_001 + fraction)
+        #expect(VikClient.Point.time(time).parameter == "2027-01-15T" + text)
     }
 }

@@ -314,7 +314,7 @@ import VikWire
             Issue.record("\(String(describing: follower.outcome(of: requestID)))")
             return
         }
-        #expect(reads == [.value(nil), .value(StoredValue(bytes: [2], version: version))])
+        #expect(reads == [.value(nil), .value(StoredValue(bytes: [2], version: version, etcdVersion: 1))])
     }
 }
 

@@ -52,6 +52,6 @@ import VikWire
             return
         }
         #expect(version > end && version <= end + 4 && nothing.isEmpty)
-        #expect(found == [.value(StoredValue(bytes: [3], version: version))])
+        #expect(found == [.value(StoredValue(bytes: [3], version: version, etcdVersion: 1))])
     }
 }

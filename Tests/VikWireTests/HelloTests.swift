@@ -34,12 +34,12 @@ import VikWire
     }
 
     @Test func versionRangesMustOverlap() {
-        #expect(Self.hello { $0.maxVersion = 13 } == nil)
+        #expect(Self.hello { $0.maxVersion = 14 } == nil)
         #expect(
             Self.hello {
-                $0.minVersion = 13
-                $0.maxVersion = 14
-            } == .unknown(field: "protocol version", value: 13))
+                $0.minVersion = 14
+                $0.maxVersion = 15
+            } == .unknown(field: "protocol version", value: 14))
         #expect(
             Self.hello {
                 $0.minVersion = 0
@@ -54,10 +54,10 @@ import VikWire
 
     @Test func laterVersionsAreRecognizedByTheirFirstBytes() {
         let bytes = SpecExamples["hello"].reframed { body in
-            body.setInteger(UInt32(0x000D_000E), at: body.readerIndex + 8)
+            body.setInteger(UInt32(0x000E_000F), at: body.readerIndex + 8)
             body.moveWriterIndex(to: body.readerIndex + 12)
         }
-        #expect(Self.rejection(of: bytes) == .unknown(field: "protocol version", value: 13))
+        #expect(Self.rejection(of: bytes) == .unknown(field: "protocol version", value: 14))
     }
 
     @Test func unknownFeaturesAreIgnored() {

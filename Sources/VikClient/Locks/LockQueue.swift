@@ -127,7 +127,7 @@ struct LockQueue: Sendable {
         try Task.checkCancellation()
     }
 
-    private var ticketsAhead: VikClient.Scan { client.scan(from: prefix, to: ticket).keysOnly() }
+    private var ticketsAhead: VikClient.Scan { client.scan(from: prefix, to: ticket).keysOnly().latestPages() }
 
     private func first(_ count: Int, of scan: VikClient.Scan) async throws -> [VikClient.Entry] {
         for try await page in scan.pageSize(count).pages where !page.isEmpty { return page }

@@ -104,9 +104,14 @@ package actor Registration {
             if isReplaced, !wasReplaced { warn("another client has replaced \(key), so it is left alone") }
             return
         }
+        if let entry, entry.lease == nil, entry.expiresIn == nil {
+            throw VikError(
+                .conflict, "\(key) is a permanent key, which a registration would destroy: delete it, or use another")
+        }
         do {
-            try await db.put(key, value, expires: .with(lease), if: hasRegistered ? .absent : nil)
+            try await db.put(key, value, expires: .with(lease), if: .version(entry?.version ?? 0))
         } catch let error as VikError where error.code == .preconditionFailed {
+            if !hasRegistered { try await store(on: lease) }
             return
         }
         hasRegistered = true
@@ -144,7 +149,7 @@ package actor Registration {
 
     private static func isPermanent(_ error: VikError) -> Bool {
         let codes: [VikError.Code] = [
-            .unauthorized, .forbidden, .badRequest, .tooLarge, .invalidConfiguration, .unexpectedResponse,
+            .unauthorized, .forbidden, .badRequest, .tooLarge, .conflict, .invalidConfiguration, .unexpectedResponse,
         ]
         return error.outcome == .notApplied && codes.contains(error.code)
     }

@@ -9,8 +9,9 @@ public struct VikRegistration: Sendable {
 
     /// Stores the key, and removes it on cancellation or a graceful shutdown.
     ///
-    /// The first write replaces any value. After that, the key is stored again only if it is missing. An outage neither
-    /// ends this call nor removes the key. A rejection is thrown before the first write, and logged after it.
+    /// The first write replaces an earlier registration, but fails with ``VikError/Code/conflict`` on a permanent key.
+    /// After that, the key is stored again only if it is missing. An outage neither ends this call nor removes the key.
+    /// A rejection is thrown before the first write, and logged after it.
     public func run() async throws {
         guard ttl >= .seconds(1) else { throw VikError(.badRequest, "the ttl must be at least one second") }
         let pool = try db.pool.get()

@@ -29,6 +29,9 @@ package enum Level: UInt16, Comparable, CaseIterable, CustomStringConvertible, S
     case labelRuns = 11
     /// Archivers report their newest full backup, and can withdraw a report.
     case backupReports = 12
+    /// Every put changes a key's ``KeyMetadata/etcdVersion``, a put cannot keep the expiry of a missing key, and the
+    /// pages of a scan show one state.
+    case safeDefaults = 13
 
     package static let newest = Level.allCases.last!
 
@@ -59,7 +62,7 @@ extension Proposal {
     package var level: Level {
         switch kind {
         case .noOp, .command, .configuration: .first
-        case .transaction: reads?.hasRanges == true ? .leaseIDs : Transaction.level(of: payload)
+        case .transaction: max(reads?.hasRanges == true ? .leaseIDs : .first, Transaction.level(of: payload))
         case .lease where LeaseCommand.choosesID(payload): .leaseIDs
         case .lease: Principal.precedes(payload) ? .tokens : hasFingerprint ? .cleanup : .lifetimes
         case .token: (try? TokenCommand(from: payload))?.rights?.level ?? .tokens

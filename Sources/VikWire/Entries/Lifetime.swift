@@ -8,7 +8,8 @@ package enum Lifetime: Hashable, Sendable {
     case limited(ClusterDuration)
     /// As long as the lease with this id.
     case leased(LeaseID)
-    /// Keeps the key's current expiry, if the key exists.
+    /// Keeps the key's current expiry. From ``Level/safeDefaults`` on, a missing key rejects the transaction, unless
+    /// its conditions require the key to be missing.
     case kept
 
     /// The fields that follow the key of such a put: kind (1), number (8).

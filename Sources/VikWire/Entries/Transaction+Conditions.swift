@@ -8,6 +8,7 @@ extension Transaction.Test {
                 case .version: found?.version.rawValue ?? 0
                 case .created: found?.created.rawValue ?? 0
                 case .writes: found?.writes ?? 0
+                case .etcdVersion: found?.etcdVersion ?? 0
                 }
             return switch comparison {
             case .equal: operands.contains(left)
@@ -26,6 +27,29 @@ extension Transaction.Test {
             case .less: left.precedes(right)
             case .greater: right.precedes(left)
             }
+        }
+    }
+}
+
+extension Transaction {
+    /// Whether the branch of `outcome` can run only while `key` is missing.
+    package func requiresAbsence(of key: [UInt8], for outcome: Decision.Outcome) -> Bool {
+        // Of several conditions, any one may have failed.
+        guard outcome == .then || conditions.count == 1 else { return false }
+        return conditions.contains { condition in
+            condition.key == key && condition.end == nil && condition.test.meansAbsence(ifItHolds: outcome == .then)
+        }
+    }
+}
+
+extension Transaction.Test {
+    /// Whether only a missing key makes the test hold or, if `holds` is false, fail. Only its numbers are 0.
+    fileprivate func meansAbsence(ifItHolds holds: Bool) -> Bool {
+        guard case .number(_, let comparison, let operands) = self else { return false }
+        return switch comparison {
+        case .equal: holds && operands == [0]
+        case .less: holds && operands == [1]
+        case .notEqual, .greater: !holds && operands == [0]
         }
     }
 }

@@ -60,6 +60,8 @@ package struct Transaction: Equatable, Sendable {
         case created = 2
         /// How many times it was written since then.
         case writes = 3
+        /// See ``KeyMetadata/etcdVersion``.
+        case etcdVersion = 6
     }
 
     package enum Comparison: UInt8, Sendable, CaseIterable {
@@ -149,8 +151,9 @@ package struct Decision: Equatable, Sendable {
         /// Nothing changed, because a value is not a ``Counter``, or an increment would overflow it.
         case notANumber = 9
         case overflow = 10
-        /// Nothing changed, because a touch found that its key is missing, is leased, or has another version.
+        /// Nothing changed, because the key of a touch, or of a put that keeps its expiry, is missing.
         case keyMissing = 11
+        /// Nothing changed, because a touch found that its key is leased, or has another version.
         case keyLeased = 12
         case versionDiffers = 13
         /// Nothing changed, because a lease belongs to another token.

@@ -12,8 +12,10 @@ extension Transaction {
     private static let layoutWithCounters: UInt8 = 6
     /// The layout of transactions with a condition on a counter or a range.
     private static let layoutWithRanges: UInt8 = 8
+    /// The layout of transactions with a condition on ``Number/etcdVersion``.
+    private static let layoutWithEtcdVersions: UInt8 = 9
     private static let layouts: [UInt8] = [
-        layout, layoutWithLifetimes, blindLayout, layoutWithCounters, layoutWithRanges,
+        layout, layoutWithLifetimes, blindLayout, layoutWithCounters, layoutWithRanges, layoutWithEtcdVersions,
     ]
     private static let headerBytes = 7
     private static let thenCountOffset = 3
@@ -41,6 +43,7 @@ extension Transaction {
         }
         let start = payload.readerIndex + IdempotencyKey.encodedBytes(in: payload)
         switch payload.getInteger(at: start) as UInt8? {
+        case layoutWithEtcdVersions: return .safeDefaults
         case layoutWithRanges: return .leaseIDs
         case layoutWithCounters: return .counters
         default: break
@@ -100,6 +103,7 @@ extension Transaction {
         precondition(!isBlind || level == .transactions, "a blind transaction has only plain puts and deletes")
         let layout =
             switch level {
+            case .safeDefaults: Self.layoutWithEtcdVersions
             case .leaseIDs: Self.layoutWithRanges
             case .counters: Self.layoutWithCounters
             case .lifetimes: Self.layoutWithLifetimes
@@ -143,7 +147,8 @@ extension Transaction {
             throw .unknown(field: "transaction layout", value: UInt64(layout))
         }
         isBlind = layout == Self.blindLayout
-        body.hasRanges = layout == Self.layoutWithRanges
+        body.hasEtcdVersions = layout == Self.layoutWithEtcdVersions
+        body.hasRanges = layout == Self.layoutWithRanges || body.hasEtcdVersions
         body.hasCounters = layout == Self.layoutWithCounters || body.hasRanges
         body.hasLifetimes = layout == Self.layoutWithLifetimes || body.hasCounters
         try Self.check(conditionCount, "conditions in a transaction")
@@ -202,7 +207,13 @@ extension [Transaction.Operation] {
 extension [Transaction.Condition] {
     /// The lowest level that has all these conditions.
     package var level: Level {
-        contains { if case .counter = $0.test { true } else { $0.end != nil } } ? .leaseIDs : .transactions
+        reduce(.transactions) { level, condition in
+            switch condition.test {
+            case .number(.etcdVersion, _, _): .safeDefaults
+            case .counter: Swift.max(level, .leaseIDs)
+            case .number, .value: condition.end == nil ? level : Swift.max(level, .leaseIDs)
+            }
+        }
     }
 }
 
@@ -250,7 +261,7 @@ extension Transaction.Condition {
             test = .value(comparison, try body.readValue(operandLength))
             return
         }
-        guard let number = Transaction.Number(rawValue: kind) else {
+        guard let number = Transaction.Number(rawValue: kind), number != .etcdVersion || body.hasEtcdVersions else {
             throw .unknown(field: "condition", value: UInt64(kind))
         }
         let count = Int(operandLength) / 8
@@ -395,6 +406,8 @@ private struct PayloadReader {
     var hasCounters = false
     /// Whether conditions may test counters and ranges.
     var hasRanges = false
+    /// Whether conditions may test ``Transaction/Number/etcdVersion``.
+    var hasEtcdVersions: Bool = false
 
     mutating func readNumbers(_ length: UInt32) throws(WireError) -> (UInt64, UInt64) {
         guard length == 2 * MemoryLayout<UInt64>.size else { throw .invalid("an operation has the wrong length") }

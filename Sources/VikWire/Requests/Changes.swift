@@ -7,11 +7,27 @@ package struct KeyMetadata: Equatable, Sendable {
     package var writes: UInt64
     /// When the key expires; nil if it never does.
     package var expiration: Expiration?
+    /// The `version` that etcd's clients see from ``Level/safeDefaults`` on. They rely on every put to change it, which
+    /// `writes` does not guarantee. A plain put reads nothing, so it sets this number to its own index. Any other put
+    /// adds at most one per entry, so the number never gets ahead of the index.
+    package var etcdVersion: UInt64
 
-    package init(created: LogIndex, writes: UInt64 = 1, expiration: Expiration? = nil) {
+    /// - Parameter etcdVersion: nil if the other fields imply it.
+    package init(created: LogIndex, writes: UInt64 = 1, expiration: Expiration? = nil, etcdVersion: UInt64? = nil) {
         self.created = created
         self.writes = writes
         self.expiration = expiration
+        self.etcdVersion = etcdVersion ?? Self.impliedEtcdVersion(created: created, writes: writes, expiration)
+    }
+
+    /// The ``etcdVersion`` of a key that stores none. A permanent key with one write counts as written by a plain put.
+    static func impliedEtcdVersion(created: LogIndex, writes: UInt64, _ expiration: Expiration?) -> UInt64 {
+        writes == 1 && expiration == nil ? created.rawValue : writes
+    }
+
+    /// The ``etcdVersion``, unless the other fields imply it. Only such a number is stored or sent.
+    package var explicitEtcdVersion: UInt64? {
+        etcdVersion == Self.impliedEtcdVersion(created: created, writes: writes, expiration) ? nil : etcdVersion
     }
 }
 

@@ -4,6 +4,24 @@ package enum HistoryPoint: Equatable, Sendable {
     case index(LogIndex)
     /// The state at the start of this second.
     case time(UnixTime)
+    /// A moment after the start of this second. Writes are dated only to the second, so it stands for a state only if
+    /// the keys concerned did not change in that second.
+    case withinSecond(UnixTime)
+
+    /// Parses an RFC 3339 time, or `@` and the seconds since 1970, as `date -d` does.
+    package init?(time text: some Collection<UInt8>) {
+        guard let second = UnixTime(text: text) else { return nil }
+        let fraction = text.drop { $0 != UInt8(ascii: ".") }.dropFirst().prefix(while: UnixTime.isDigit)
+        self = fraction.allSatisfy { $0 == UInt8(ascii: "0") } ? .time(second) : .withinSecond(second)
+    }
+
+    /// Nil for an index.
+    package var second: UnixTime? {
+        switch self {
+        case .index: nil
+        case .time(let second), .withinSecond(let second): second
+        }
+    }
 }
 
 /// How far back a node's history reaches.
@@ -27,26 +45,28 @@ package struct HistoryQuery: Equatable, Sendable {
         case versions(VersionQuery)
     }
 
-    package enum Reach: Equatable, Sendable {
-        /// Everything that the node has.
-        case all
-        /// What etcd's clients have not compacted.
-        case uncompacted
-        /// The part of that which watchers can still read in the log.
-        case recent
+    package enum Origin: Equatable, Sendable {
+        /// A request for history, which needs the right to that.
+        case history
+        /// A later page of a scan, which needs only the right to read.
+        case scan
+        /// A request of etcd's clients, which needs only the right to read, and cannot see what they have compacted.
+        case etcd
     }
 
     package var subject: Subject
-    /// The newest state to read. Nil stands for the current one, and so does a later index unless the reach is `all`.
+    /// The newest state to read. Nil stands for the current one, and for etcd's clients so does a later index.
     package var point: HistoryPoint?
-    package var reach: Reach
+    package var origin: Origin
+    /// Whether it may read only as far back as a watcher could, because its token lacks the right to history.
+    package var isRecentOnly: Bool = false
     /// For a range whose pages the gateway collects in memory. Pins are few, so holding one limits such scans.
     package var pin: Pin?
 
-    package init(_ subject: Subject, at point: HistoryPoint?, reach: Reach = .all) {
+    package init(_ subject: Subject, at point: HistoryPoint?, origin: Origin = .history) {
         self.subject = subject
         self.point = point
-        self.reach = reach
+        self.origin = origin
     }
 
     package var isPaged: Bool { if case .get = subject { false } else { true } }

@@ -135,19 +135,28 @@ package struct StoredValue: Equatable, Sendable {
     package var writes: UInt64
     /// When the key expires; nil if it never does.
     package var expiration: Expiration?
+    /// See ``KeyMetadata/etcdVersion``.
+    package var etcdVersion: UInt64
 
-    /// - Parameter created: nil for a value that a plain put wrote.
+    /// - Parameters:
+    ///   - created: nil for a value that a plain put wrote.
+    ///   - etcdVersion: nil if the other fields imply it.
     package init(
-        bytes: [UInt8], version: LogIndex, created: LogIndex? = nil, writes: UInt64 = 1, expiration: Expiration? = nil
+        bytes: [UInt8], version: LogIndex, created: LogIndex? = nil, writes: UInt64 = 1, expiration: Expiration? = nil,
+        etcdVersion: UInt64? = nil
     ) {
         self.expiration = expiration
         self.bytes = bytes
         self.version = version
         self.created = created ?? version
         self.writes = writes
+        self.etcdVersion =
+            etcdVersion ?? KeyMetadata.impliedEtcdVersion(created: created ?? version, writes: writes, expiration)
     }
 
-    package var metadata: KeyMetadata { KeyMetadata(created: created, writes: writes, expiration: expiration) }
+    package var metadata: KeyMetadata {
+        KeyMetadata(created: created, writes: writes, expiration: expiration, etcdVersion: etcdVersion)
+    }
 
     /// Returns the value with its expiry relative to `time`, for recipients that do not know the cluster's clock.
     package func relative(to time: ClusterTime) -> StoredValue {
@@ -180,7 +189,7 @@ package struct RangePage: Equatable, Sendable {
         package var storedValue: StoredValue {
             StoredValue(
                 bytes: value, version: version, created: metadata.created, writes: metadata.writes,
-                expiration: metadata.expiration)
+                expiration: metadata.expiration, etcdVersion: metadata.etcdVersion)
         }
     }
 

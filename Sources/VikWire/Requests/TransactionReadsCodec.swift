@@ -75,6 +75,8 @@ extension TransactionReadResult {
         case valueThatEnds = 3
         /// The number of keys (2), and for each its length (2), its bytes, and its value as for a single key.
         case range = 4
+        /// The ``KeyMetadata/explicitEtcdVersion`` (8), and then the value with its own tag.
+        case etcdVersion = 5
     }
 
     private enum ExpirationKind: UInt8 {
@@ -83,7 +85,7 @@ extension TransactionReadResult {
     }
 
     /// The maximum size of a read result, excluding the value itself.
-    static let headerBytes = 38
+    static let headerBytes = 47
 
     var isLong: Bool {
         switch self {
@@ -105,6 +107,9 @@ extension TransactionReadResult {
             }
         case .value(nil): buffer.writeInteger(Tag.missing.rawValue)
         case .value(let value?):
+            if let number = value.metadata.explicitEtcdVersion {
+                buffer.writeMultipleIntegers(Tag.etcdVersion.rawValue, number)
+            }
             let tag = value.expiration == nil ? Tag.value : .valueThatEnds
             buffer.writeMultipleIntegers(
                 tag.rawValue, value.version.rawValue, value.created.rawValue, value.writes, UInt32(value.bytes.count))
@@ -126,17 +131,28 @@ extension TransactionReadResult {
         case .omitted: self = .omitted
         case .missing: self = .value(nil)
         case .range: self = .range(try Self.items(from: &buffer))
-        case .value, .valueThatEnds:
-            guard
-                let version: LogIndex = buffer.readInteger(), let created: LogIndex = buffer.readInteger(),
-                let (writes, length) = buffer.readMultipleIntegers(as: (UInt64, UInt32).self)
-            else { throw .truncated("read result") }
-            let expiration = tag == .value ? nil : try Self.expiration(from: &buffer)
-            guard let bytes = buffer.readBytes(length: Int(length)) else { throw .truncated("read result") }
-            self = .value(
-                StoredValue(bytes: bytes, version: version, created: created, writes: writes, expiration: expiration))
+        case .value, .valueThatEnds: self = .value(try Self.value(after: tag, from: &buffer))
+        case .etcdVersion:
+            guard let (number, next) = buffer.readMultipleIntegers(as: (UInt64, UInt8).self) else {
+                throw .truncated("read result")
+            }
+            var value: StoredValue = try Self.value(after: Tag(rawValue: next), from: &buffer)
+            guard number != value.etcdVersion else { throw .invalid("an etcd version that is implied") }
+            value.etcdVersion = number
+            self = .value(value)
         case nil: throw .unknown(field: "read result", value: UInt64(raw))
         }
+    }
+
+    private static func value(after tag: Tag?, from buffer: inout ByteBuffer) throws(WireError) -> StoredValue {
+        guard tag == .value || tag == .valueThatEnds else { throw .invalid("an etcd version without a value") }
+        guard
+            let version: LogIndex = buffer.readInteger(), let created: LogIndex = buffer.readInteger(),
+            let (writes, length) = buffer.readMultipleIntegers(as: (UInt64, UInt32).self)
+        else { throw .truncated("read result") }
+        let expiration = tag == .value ? nil : try expiration(from: &buffer)
+        guard let bytes = buffer.readBytes(length: Int(length)) else { throw .truncated("read result") }
+        return StoredValue(bytes: bytes, version: version, created: created, writes: writes, expiration: expiration)
     }
 
     private static func items(from buffer: inout ByteBuffer) throws(WireError) -> [RangePage.Item] {

@@ -21,7 +21,7 @@ package struct UnixTime: Comparable, Hashable, Sendable, CustomStringConvertible
 
 extension UnixTime {
     /// Parses an RFC 3339 time such as `2026-03-01T12:00:00+01:00`, without its fraction of a second. The zone may
-    /// lack its colon, as `date +%z` prints it.
+    /// follow a space, and lack its colon or its minutes, as `date` and PostgreSQL print it.
     ///
     /// - Returns: nil if the text is anything else, or the time is before 1970.
     package init?(rfc3339 text: some Collection<UInt8>) {
@@ -52,16 +52,18 @@ extension UnixTime {
             guard !fraction.isEmpty else { return nil }
             zone = text[fraction.endIndex...]
         }
+        if zone.starts(with: " +".utf8) || zone.starts(with: " -".utf8) { zone = zone.dropFirst() }
         guard let sign = zone.first else { return nil }
         var zoneSeconds: Int = 0
         let isUTC = zone.count == 1 && "Zz".utf8.contains(sign)
         if !isUTC {
             let hasColon = zone.count == "+01:00".utf8.count
-            guard hasColon || zone.count == "+0100".utf8.count else { return nil }
+            let hasMinutes: Bool = hasColon || zone.count == "+0100".utf8.count
+            guard hasMinutes || zone.count == "+01".utf8.count else { return nil }
             // A form decodes an unescaped plus as a space.
             guard "+- ".utf8.contains(sign),
                 let hours = number(at: zone.startIndex + 1, in: 0...23, before: hasColon ? ":" : ""),
-                let minutes = number(at: zone.endIndex - 2, in: 0...59)
+                let minutes = hasMinutes ? number(at: zone.endIndex - 2, in: 0...59) : 0
             else { return nil }
             zoneSeconds = Self.totalSeconds(hours: hours, minutes: minutes)
             if sign == UInt8(ascii: "-") { zoneSeconds.negate() }
@@ -74,20 +76,20 @@ extension UnixTime {
         self.init(seconds: seconds)
     }
 
-    /// Parses an RFC 3339 time, or `@` and the seconds since 1970, as `date -d` does.
-    package init?(text: some Collection<UInt8>) {
+    /// Parses an RFC 3339 time, or `@` and the seconds since 1970, without any fraction of a second.
+    init?(text: some Collection<UInt8>) {
         guard text.first == UInt8(ascii: "@") else {
             self.init(rfc3339: text)
             return
         }
-        let digits = text.dropFirst()
-        guard digits.allSatisfy(Self.isDigit), let seconds = UInt64(String(decoding: digits, as: UTF8.self)),
-            seconds <= Self.latest.seconds
+        let parts = text.dropFirst().split(separator: UInt8(ascii: "."), maxSplits: 1, omittingEmptySubsequences: false)
+        guard parts.allSatisfy({ !$0.isEmpty && $0.allSatisfy(Self.isDigit) }),
+            let seconds = UInt64(String(decoding: parts[0], as: UTF8.self)), seconds <= Self.latest.seconds
         else { return nil }
         self.init(seconds: seconds)
     }
 
-    private static func isDigit(_ byte: UInt8) -> Bool { UInt8(ascii: "0")...UInt8(ascii: "9") ~= byte }
+    static func isDigit(_ byte: UInt8) -> Bool { UInt8(ascii: "0")...UInt8(ascii: "9") ~= byte }
 
     private static func totalSeconds(hours: Int, minutes: Int) -> Int { 3_600 * hours + 60 * minutes }
 

@@ -15,6 +15,21 @@ extension ProcessTests {
             try await body(cluster, cluster.newClient())
         }
 
+        @Test func rangeDeleteIsOpenOnlyWhereItsBoundIsLeftOut() async throws {
+            try await withCluster { _, db in
+                for key in ["a", "b", "c"] { try await db.put(key, "") }
+                let error = await #expect(throws: VikError.self) {
+                    try await db.transaction { $0.delete(from: "b", to: "") }
+                }
+                #expect(error?.code == .badRequest)
+                _ = try await db.transaction {
+                    $0.delete(from: "c")
+                    $0.delete(to: "b")
+                }
+                #expect(try await db.scan().all().map(\.key) == ["b"])
+            }
+        }
+
         /// Keys consist of bytes that are special in URLs, JSON, Base64 or UTF-8.
         @Test func randomOperationsMatchADictionary() async throws {
             var random = Seeds.announced()

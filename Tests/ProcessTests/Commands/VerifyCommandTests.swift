@@ -122,7 +122,7 @@ extension ProcessTests {
             }
             #expect(try Self.response(to: "/health", from: node.process).contains("needs no new store"))
 
-            let forgetting = try Finished(["history", "-forget"], at: [node.process])
+            let forgetting = try Finished(["history", "-forget", "-yes"], at: [node.process])
             try #require(forgetting.exit == .code(0), "\(forgetting.errors)")
             #expect(try Finished.wait(for: "", from: ["verify"], at: [node.process]).exit == .code(0))
         }

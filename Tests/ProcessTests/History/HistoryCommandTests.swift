@@ -36,7 +36,7 @@ extension ProcessTests {
                 before=$(vikdb put other 1)
                 vikdb delete -key-encoding hex -prefix d7 >/dev/null
                 { until grep -qs 'y/N' screen; do sleep 0.1; done; vikdb put -key-encoding base64 1100 new >/dev/null; echo y; } |
-                    script -qefc "vikdb undo -prefix '' -since $before" screen >/dev/null
+                    script -qefc "vikdb undo -all -since $before" screen >/dev/null
                 echo "status $?"; vikdb scan -count; vikdb get -key-encoding base64 1100
                 grep -c 'several transactions\|conflict ' screen
                 """#)
@@ -50,7 +50,7 @@ extension ProcessTests {
                 #"""
                 fill() { v=$(printf "$1%.0s" $(seq 1000) | base64 -w0); printf "{\"key\":\"%s\",\"value\":\"$v\"}\n" $(seq 1000 2999); }
                 fill a | vikdb import - >/dev/null; before=$(vikdb put other ''); fill b | vikdb import - >/dev/null
-                vikdb undo -prefix '' -since $before -yes >/dev/null; echo $?; vikdb scan | grep -c aaaaaaaa
+                vikdb undo -all -since $before -yes >/dev/null; echo $?; vikdb scan | grep -c aaaaaaaa
                 """#)
             #expect(run.output == "0\n2000\n", "\(run.errors)")
         }

@@ -27,10 +27,10 @@ extension ProcessTests {
         /// Kills an undo of 6,000 keys once some are written, and then forgets all history.
         private static let interruption = #"""
             fill a 6999 | vikdb import - >/dev/null; before=$(vikdb put other ''); fill b 6999 | vikdb import - >/dev/null
-            mkfifo keys; vikdb undo -prefix '' -since $before -yes -output json >keys 2>out & undo=$!
+            mkfifo keys; vikdb undo -all -since $before -yes -output json >keys 2>out & undo=$!
             exec 3<keys; head -100 <&3 >/dev/null; kill -9 $undo; wait $undo 2>/dev/null
             done=$(vikdb scan | grep -c aaaaaaaa); [ $done -gt 0 -a $done -lt 6000 ] || echo "not interrupted: $done"
-            vikdb history -forget >/dev/null
+            vikdb history -forget -yes >/dev/null
 
             """#
 
@@ -69,7 +69,7 @@ extension ProcessTests {
                 #"""
                 before=$(vikdb put other ''); fill b 2999 | vikdb import - >/dev/null
                 # The undo ends at its first result, which it cannot print.
-                vikdb undo -prefix '' -since $before -yes -output json 2>out >/dev/full
+                vikdb undo -all -since $before -yes -output json 2>out >/dev/full
                 vikdb delete -key-encoding hex -prefix d7 >/dev/null; vikdb delete -key-encoding hex -prefix db >/dev/null
                 eval "$(printed 'take it back with' out) -yes" >/dev/null; vikdb scan -count
                 """#)
@@ -116,7 +116,7 @@ extension ProcessTests {
             let run = try run(
                 #"""
                 vikdb undo k | cut -d: -f1
-                { vikdb put k good; vikdb put k bad; vikdb history -forget; } >/dev/null
+                { vikdb put k good; vikdb put k bad; vikdb history -forget -yes; } >/dev/null
                 vikdb undo k; echo $?
                 """#)
             #expect(run.output == "Nothing to undo\n5\n", "\(run.errors)")
@@ -185,7 +185,7 @@ extension ProcessTests {
             let run = try run(
                 #"""
                 vikdb put kept 1 >log; sleep 3; fill a 1039 | vikdb import - -max-batch-pairs 1 >log
-                vikdb undo -prefix '' -dry-run >plan
+                vikdb undo -all -dry-run >plan
                 eval "$(printed 'back all of them' plan) -yes" >log; vikdb scan
                 """#)
             #expect(run.output == "kept\t1\n", "\(run.errors)")

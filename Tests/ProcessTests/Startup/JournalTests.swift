@@ -31,10 +31,10 @@ extension ProcessTests {
         @Test func archiversWarningsCarryTheirPriority() throws {
             let shell = CommandShell(endpoints: ["127.0.0.1:\(Ports.take())"])
             defer { extendLifetime(shell) }
-            let archiver = try shell.start("archiver", Self.journal + "exec vikdb backup -follow archive -keep 1h")
+            let archiver = try shell.start("archiver", Self.journal + "exec vikdb backup -follow archive -timeout 0")
             defer { archiver.kill() }
             try poll(for: "a warning in \(archiver.errors)") {
-                archiver.errors.contains(/^<4>\S+ warning -keep is shorter/) ? () : nil
+                archiver.errors.contains(/^<4>\S+ warning cannot/) ? () : nil
             }
         }
 

@@ -142,7 +142,7 @@ struct SafetyOracle {
         switch entry.kind {
         case .noOp, .cleanup, .archive: break
         case .command: try model.apply(entry.payload, at: index)
-        case .transaction: try model.decide(entry.payload, at: index, configuration?.level ?? .first)
+        case .transaction: try model.decide(entry.payload, at: index, configuration)
         case .clock: try model.advance(entry.payload, in: term, at: index)
         case .lease: try model.carryOut(entry.payload, at: index, configuration)
         case .token: try model.changeTokens(entry.payload, at: index)

@@ -51,7 +51,9 @@ struct StateModel {
         for (key, value) in writes { write(key, value.map { StoredValue(bytes: $0, version: index) }, at: index) }
     }
 
-    mutating func decide(_ payload: ByteBuffer, at index: LogIndex, _ level: Level) throws(Violation) {
+    mutating func decide(_ payload: ByteBuffer, at index: LogIndex, _ configuration: Configuration?) throws(Violation) {
+        newest.configuration = configuration
+        let level = configuration?.level ?? .first
         let transaction: Transaction
         do throws(WireError) {
             transaction = try Transaction(from: payload)

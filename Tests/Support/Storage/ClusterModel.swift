@@ -14,7 +14,7 @@ package struct ClusterModel {
         var etcdID: UInt64?
     }
 
-    /// The newest configuration, which decides how leases get their ids.
+    /// The newest configuration, which decides how leases get their ids, and which rules apply.
     package var configuration: Configuration?
     private var leaseOffset: UInt64?
     package var values: [[UInt8]: StoredValue] = [:]
@@ -229,6 +229,16 @@ package struct ClusterModel {
             let metadata = value?.relative(to: time).metadata
             changes.append(Change(key: ByteBuffer(bytes: key), value: bytes, metadata: metadata))
         }
+        let hasSafeDefaults = (configuration?.level ?? .newest) >= .safeDefaults
+        func put(_ key: [UInt8], _ bytes: [UInt8], _ expiration: Expiration?) {
+            let before = changed[key]
+            let etcdVersion = before.map { $0.version == index ? $0.etcdVersion : $0.etcdVersion + 1 } ?? 1
+            store(
+                key,
+                StoredValue(
+                    bytes: bytes, version: index, created: before?.created ?? index, writes: (before?.writes ?? 0) + 1,
+                    expiration: expiration, etcdVersion: hasSafeDefaults ? etcdVersion : nil))
+        }
         for operation in failed == nil ? transaction.then : transaction.otherwise {
             switch operation {
             case .put(let key, let value, _) where transaction.isBlind:
@@ -239,7 +249,11 @@ package struct ClusterModel {
                 switch lifetime {
                 case .unlimited: expiration = nil
                 case .limited(let ttl): expiration = .at(time + ttl)
-                case .kept: expiration = before?.expiration
+                case .kept:
+                    if hasSafeDefaults, before == nil, transaction.mayRun(decision.outcome, whileThereIs: key) {
+                        return Decision(.keyMissing)
+                    }
+                    expiration = before?.expiration
                 case .leased(let lease):
                     guard leases[lease] != nil else {
                         return Decision(.leaseOver, found: decision.found, lease: lease)
@@ -247,14 +261,10 @@ package struct ClusterModel {
                     if isForbidden(lease) { return Decision(.leaseForbidden, found: decision.found, lease: lease) }
                     expiration = .withLease(leases[lease]?.etcdID ?? lease.rawValue)
                 }
-                store(
-                    key,
-                    StoredValue(
-                        bytes: value, version: index, created: before.map(\.created) ?? index,
-                        writes: before.map { $0.writes + 1 } ?? 1, expiration: expiration))
+                put(key, value, expiration)
             case .increment(let key, let amount, let ttl):
                 let expiration = ttl.map { Expiration.at(time + $0) }
-                var value =
+                let value =
                     changed[key]
                     ?? StoredValue(bytes: [0x30], version: 0, created: index, writes: 0, expiration: expiration)
                 guard let number = value.number else {
@@ -263,10 +273,7 @@ package struct ClusterModel {
                 guard let sum = Int64(exactly: Int128(number) + Int128(amount)) else {
                     return Decision(.overflow, found: value.version)
                 }
-                value.bytes = Array("\(sum)".utf8)
-                value.version = index
-                value.writes += 1
-                store(key, value)
+                put(key, Array("\(sum)".utf8), value.expiration)
                 decision.numbers.append(sum)
             case .touch(let key, let ttl, let version):
                 guard let value = changed[key] else { return Decision(.keyMissing) }
@@ -274,7 +281,9 @@ package struct ClusterModel {
                 if let lease = value.expiration?.lease {
                     return Decision(.keyLeased, found: value.version, lease: lease)
                 }
-                changed[key]?.expiration = .at(time + ttl)
+                changed[key] = StoredValue(
+                    bytes: value.bytes, version: value.version, created: value.created, writes: value.writes,
+                    expiration: .at(time + ttl), etcdVersion: hasSafeDefaults ? value.etcdVersion : nil)
             case .delete(let key): store(key, nil)
             case .deleteRange(let start, let end, let limit):
                 let found = changed.keys.filter {
@@ -372,6 +381,24 @@ extension StoredValue {
     }
 }
 
+extension Transaction {
+    /// Whether its conditions let a branch run while `key` exists, or never while it is missing.
+    fileprivate func mayRun(_ outcome: Decision.Outcome, whileThereIs key: [UInt8]) -> Bool {
+        guard outcome == .then || conditions.count == 1 else { return true }
+        return !conditions.contains { condition in
+            guard condition.key == key, condition.end == nil, case .number(_, _, let operands) = condition.test
+            else { return false }
+            func choosesBranch(_ number: UInt64) -> Bool {
+                let index = LogIndex(rawValue: number)
+                let value = StoredValue(bytes: [], version: index, created: index, writes: number, etcdVersion: number)
+                return condition.holds(in: [key: value]) == (outcome == .then)
+            }
+            let ofExistingKeys = (operands + operands.map { $0 &+ 1 } + [1]).filter { $0 > 0 }
+            return choosesBranch(0) && !ofExistingKeys.contains(where: choosesBranch)
+        }
+    }
+}
+
 extension Transaction.Condition {
     /// The same test of single keys. The empty key, which never exists, stands for an empty range.
     fileprivate func ofEachKey(in values: [[UInt8]: StoredValue]) -> [Self] {
@@ -403,6 +430,7 @@ extension Transaction.Condition {
                 case .version: stored?.version.rawValue ?? 0
                 case .created: stored?.created.rawValue ?? 0
                 case .writes: stored?.writes ?? 0
+                case .etcdVersion: stored?.etcdVersion ?? 0
                 }
             return switch comparison {
             case .equal: operands.contains(found)

@@ -97,6 +97,7 @@ extension Transaction {
                 case .version: stored?.version.rawValue ?? 0
                 case .created: stored?.created.rawValue ?? 0
                 case .writes: stored?.writes ?? 0
+                case .etcdVersion: stored?.etcdVersion ?? 0
                 }
             var operands = [Bool.random(using: &random) ? found : found + UInt64.random(in: 0...3, using: &random)]
             if comparison == .equal || comparison == .notEqual, Bool.random(using: &random) {

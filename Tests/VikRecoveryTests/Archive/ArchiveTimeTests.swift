@@ -103,4 +103,25 @@ import VikWire
             }
         }
     }
+
+    @Test func timeWithAFractionIsRejectedOnlyIfItsSecondHasWrites() throws {
+        try withArchive { harness in
+            try storeBackup(harness)
+            var writes: [LogIndex] = []
+            for second in [2, 2, 4] as [UInt64] {
+                let time = UnixTime(seconds: Self.start + second)
+                try harness.cluster.append(Proposal(HistoryCommand.runLabel(time, limit: 1_000, .sameClock)))
+                try harness.cluster.append(Proposal(.command, Command.put(key: [1], value: [])))
+                writes.append(harness.cluster.last)
+            }
+            try storeEntries(harness)
+            var reader = try harness.reader()
+            #expect(try reader.state(at: .withinSecond(UnixTime(seconds: Self.start + 3))).last.index == writes[1])
+            let error = #expect(throws: ArchiveError.self) {
+                try reader.state(at: .withinSecond(UnixTime(seconds: Self.start + 2)))
+            }
+            let advice = "-at \(writes[0] - 2) for the start of that second, or a later version up to \(writes[1])"
+            #expect(error?.description.contains(advice) == true, "\(error?.description ?? "")")
+        }
+    }
 }

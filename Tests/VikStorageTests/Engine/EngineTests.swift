@@ -309,7 +309,7 @@ struct EngineTests {
         try log.bringUp(engine)
         for _ in 0..<2 {
             let first = try engine.view().execute(.range(start: [], end: [], limit: 10, maxBytes: 1_000))
-            #expect(first == .page(RangePage(items: [], next: key(100_000))))
+            #expect(first == .page(RangePage(items: [], next: key(100_032))))
             #expect(try engine.view().items().map(\.key) == [[9]])
             try engine.flush()
         }

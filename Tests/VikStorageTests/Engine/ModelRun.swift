@@ -58,10 +58,8 @@ struct ModelRun {
             try checkEarlierState(of: key, engine)
             return .value(try Self.get(key, engine.view()))
         case .range(let start, let end, let limit, let maxBytes, let isReversed):
-            let page =
-                isReversed
-                ? try engine.view().reverseRange(from: start, to: end, limit: limit, maxBytes: maxBytes)
-                : try Self.range(engine.view(), start, end, limit, maxBytes)
+            let query = RangeQuery(start: start, end: end, limit: limit, maxBytes: maxBytes, isDescending: isReversed)
+            let page = try engine.page(query, in: engine.view())
             if page.next != nil { covered[isReversed ? .reversePages : .pages] += 1 }
             return .page(page)
         case .walk(let start, let steps): return .walk(try walk(engine.view(), start, steps))
@@ -184,16 +182,6 @@ struct ModelRun {
             preconditionFailure("a get is answered by a value")
         }
         return value
-    }
-
-    private static func range(
-        _ view: EngineView, _ start: [UInt8], _ end: [UInt8], _ limit: Int, _ maxBytes: Int
-    ) throws -> RangePage {
-        let query = Query.range(start: start, end: end, limit: limit, maxBytes: maxBytes)
-        guard case .page(let page) = try view.execute(query) else {
-            preconditionFailure("a range is answered by a page")
-        }
-        return page
     }
 
     private mutating func walk(_ view: EngineView, _ start: [UInt8], _ steps: [Bool]) throws -> [RangePage.Item?] {

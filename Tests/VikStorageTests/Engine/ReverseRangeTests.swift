@@ -125,7 +125,7 @@ struct ReverseRangeTests {
         try log.bringUp(engine)
         for _ in 0..<2 {
             let first = try engine.view().reverseRange(from: [], to: [], limit: 10, maxBytes: 1_000)
-            #expect(first == RangePage(items: [], next: key(51_000)))
+            #expect(first == RangePage(items: [], next: key(50_968)))
             #expect(try engine.view().reversedItems().map(\.key) == [[0]])
             try engine.flush()
         }

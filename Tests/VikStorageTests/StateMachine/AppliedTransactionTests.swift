@@ -29,8 +29,8 @@ import VikWire
         let younger = try Self.engine([(.noOp, ByteBuffer()), Self.conditionalPut])
         let blind = try Self.engine([(.noOp, ByteBuffer()), Self.put])
         #expect(try older.view().stateHash() != younger.view().stateHash())
-        // A newly created key needs no head, whether a command or a transaction wrote it.
-        #expect(try blind.view().stateHash() == younger.view().stateHash())
+        // They differ in their etcd versions.
+        #expect(try blind.view().stateHash() != younger.view().stateHash())
     }
 
     /// A store must stay readable by the previous build for as long as its level is held.
@@ -104,8 +104,8 @@ import VikWire
         let entry = Entry(index: 2, term: 1, kind: .transaction, payload: transaction.encoded())
         let results = try engine.apply([entry], reading: [2: along])
         let expected: [StoredValue?] = [
-            StoredValue(bytes: [7], version: 1), nil, StoredValue(bytes: [8], version: 2),
-            StoredValue(bytes: [9], version: 2, writes: 2),
+            StoredValue(bytes: [7], version: 1), nil, StoredValue(bytes: [8], version: 2, etcdVersion: 1),
+            StoredValue(bytes: [9], version: 2, writes: 2, etcdVersion: 1),
         ]
         #expect(results == [.decided(Decision(.then), expected.map { .value($0) })])
     }

@@ -54,6 +54,7 @@ struct GoldenTests {
         ]
         return fields.reduce(description) { $0.replacing(", " + $1, with: "") }
             .replacing("granted(id: nil)", with: "granted")
+            .replacing(/, etcdVersion: \d+/, with: "")
     }
 
     /// Fixtures are never regenerated, so they describe some types and fields by earlier names.

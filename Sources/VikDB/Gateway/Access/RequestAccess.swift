@@ -187,13 +187,16 @@ final class RequestAccess {
         return missing.map { .forbidden(token, to: $0) }
     }
 
-    /// Adds what the leader and the state machine need to know about the token.
+    /// Adds what the node needs to know about the token.
     func seal(_ step: RequestStep) throws(HTTPFailure) -> RequestStep {
         switch step {
-        case .write(let proposal, let then): .write(try sealed(proposal), then: then)
+        case .write(let proposal, let then): return .write(try sealed(proposal), then: then)
         case .administer(let request, let forwards, _, let then):
-            .administer(request, forwards: forwards, stamp: stamp, then: then)
-        default: step
+            return .administer(request, forwards: forwards, stamp: stamp, then: then)
+        case .query(.history(var query), let options, let isLarge, let then) where policy.mode == .enforce:
+            query.isRecentOnly = identity.token?.rights.historical.covers(query.keys) != true
+            return .query(.history(query), options, isLarge: isLarge, then: then)
+        default: return step
         }
     }
 

@@ -58,7 +58,7 @@ extension Rights {
         case .decide(let transaction, let reads): missing(for: transaction, reads)
         // The result is filtered.
         case .lease, .leases: nil
-        case .history(let query) where query.reach == .recent: missing(toRead: query.keys)
+        case .history(let query) where query.origin != .history: missing(toRead: query.keys)
         case .history(let query):
             historical.covers(query.keys) ? nil : "read the history of " + Self.text(of: query.keys)
         case .changes(after: nil, _): nil
@@ -69,8 +69,9 @@ extension Rights {
     /// An operation whose result tells anything about its keys also reads them.
     private func missing(for operation: Transaction.Operation) -> String? {
         switch operation {
+        case .increment(let key, _, _), .touch(let key, _, _), .put(let key, _, .kept):
+            return missing(toWrite: key) ?? missing(toRead: key)
         case .put(let key, _, _), .delete(let key): return missing(toWrite: key)
-        case .increment(let key, _, _), .touch(let key, _, _): return missing(toWrite: key) ?? missing(toRead: key)
         case .deleteRange(let start, let end, _):
             let range = KeyRange(start: start, end: end)
             // Even an empty range takes an entry of the log.

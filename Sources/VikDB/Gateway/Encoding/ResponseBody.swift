@@ -71,6 +71,7 @@ extension JSONWriter {
         if let lease = failure.lease { field("lease", lease) }
         if let extent = failure.history { writeFields(of: extent) }
         if !failure.candidates.isEmpty { field("candidates", numbers: failure.candidates) }
+        field("next_path", ifPresent: failure.nextPath)
         field("outcome", ifPresent: failure.outcome?.rawValue)
     }
 

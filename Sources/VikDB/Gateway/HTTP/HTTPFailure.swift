@@ -41,7 +41,9 @@ package struct HTTPFailure: Error, Equatable, Sendable {
     var lease: LeaseID?
     /// For a point that is too old: how far back this node's history reaches.
     var history: HistoryExtent?
-    /// For a time that a wrong clock has made ambiguous: the states that it may stand for.
+    /// For a page whose state is gone: the same page of the latest state.
+    var nextPath: String?
+    /// For an ambiguous time: the states that it may stand for.
     var candidates: [LogIndex] = []
     /// Whether this replays the result of an earlier request with the same idempotency key.
     var isReplay = false

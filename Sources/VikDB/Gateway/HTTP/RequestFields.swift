@@ -8,6 +8,8 @@ package struct RequestFields: Equatable {
     /// The `Content-Type` is not JSON. Browsers must declare JSON explicitly, because a page can send a form or an
     /// untyped body cross-origin without a preflight, but not JSON.
     var isNotJSON = false
+    /// The body is a multipart form, as `curl -F` sends it.
+    var isMultipartForm: Bool = false
     /// The body has a `Content-Encoding`.
     var isEncoded = false
     /// The body is only part of a value (`Content-Range`).
@@ -19,6 +21,8 @@ package struct RequestFields: Equatable {
     var lastEventID: String?
     /// Whether the client asks for a web page by name, as a browser does when it navigates.
     var acceptsHTML: Bool = false
+    /// Whether one of etcd's clients wants its watch to end if the node has no leader.
+    var requiresLeader: Bool = false
     /// As the client wrote it.
     var host = ""
     /// Empty if it is given twice.
@@ -68,7 +72,9 @@ package struct RequestFields: Equatable {
                 // `curl -d` labels every body as a form, so this type is treated as absent.
                 if Self.isMediaType(text, "application/x-www-form-urlencoded") { continue }
                 hasContentType = true
-                if !Self.isMediaType(text, "application/json") { isNotJSON = true }
+                if Self.isMediaType(text, "application/json") { continue }
+                isNotJSON = true
+                if Self.isMediaType(text, "multipart/form-data") { isMultipartForm = true }
             case 14 where name.isEqualIgnoringCase("content-length"):
                 guard contentLength == nil, let length = Self.length(text) else {
                     throw .badFraming("header \"Content-Length\" is not one number in plain digits")
@@ -83,6 +89,7 @@ package struct RequestFields: Equatable {
                     throw .badFraming("header \"Transfer-Encoding\" is not understood, expected chunked")
                 }
                 isChunked = true
+            case 23 where name.isEqualIgnoringCase("grpc-metadata-hasleader"): requiresLeader = text.isEqual(to: "true")
             default:
                 source.note(name, text)
             }

@@ -45,6 +45,11 @@ extension ClientRequest {
         guard limit == nil || !fields.isPartial else {
             throw .malformed("the header says that the body is partial, expected no \"Content-Range\"")
         }
+        if limit?.isJSON == false, fields.isMultipartForm {
+            throw HTTPFailure(
+                .unsupportedMediaType,
+                "the body is a multipart form, expected the value itself; with curl, use -T or --data-binary, not -F")
+        }
         if mustBeJSON, fields.isNotJSON, !endpoint.traits.contains(.ignoresContentType) {
             throw HTTPFailure(
                 .unsupportedMediaType,

@@ -6,6 +6,8 @@ extension ClientRequest {
     /// Call this when the request ends, even if its client has left. Nobody waits for the outcome.
     func cleanUp() {
         if let transaction = handler.takeCleanup() { submitUnattended(transaction) }
+        // A success that is sent has taken these already.
+        for transaction in handler.takeUndo() { submitUnattended(transaction) }
     }
 
     /// Keeps a request of several steps from acting for a client that has left.

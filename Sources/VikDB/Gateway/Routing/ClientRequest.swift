@@ -212,7 +212,7 @@ final class ClientRequest {
             if try currentAccess()?.confirm(isRepeatable: true) == .needsCatchUp { return catchUpToRetakeLastStep() }
             let visible = try access?.filter(result) ?? result
             return try proceed(to: then(Served(value: visible, index: index), context))
-        case .notServed(let rejection): throw failure(ofRead: rejection)
+        case .notServed(let rejection): throw handler.failure(ofRead: rejection) ?? failure(ofRead: rejection)
         }
     }
 

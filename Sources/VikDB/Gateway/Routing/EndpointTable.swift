@@ -39,7 +39,7 @@ enum EndpointTable {
             try GetHandler(key: try RequestTarget.key(inBase64: name), query: query, isRaw: false)
         },
         Endpoint("/kv/:key", [.delete], .token, .write, preconditions: .ofOneKey) { name, _, _ throws(HTTPFailure) in
-            DeleteHandler(key: try RequestTarget.key(inBase64: name))
+            DeleteHandler(key: try RequestTarget.key(inBase64: name), isRaw: false)
         },
         Endpoint(
             "/raw/:key", [.put], .token, .write, [.isForwarded, .hasParameters], preconditions: .ofOneKey,
@@ -63,7 +63,7 @@ enum EndpointTable {
                     "the path ends with a slash, so it names a folder; to delete its keys, send "
                         + "DELETE /kv/range?prefix=FOLDER/")
             }
-            return DeleteHandler(key: try RequestTarget.key(asItIs: name))
+            return DeleteHandler(key: try RequestTarget.key(asItIs: name), isRaw: true)
         },
     ]
 

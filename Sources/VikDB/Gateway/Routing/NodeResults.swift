@@ -44,8 +44,8 @@ extension TypedQuery<StoredValue?> {
         Self(query: .get(key: key), isLarge: isLarge) { if case .value(let value) = $0 { .some(value) } else { nil } }
     }
 
-    static func get(_ key: [UInt8], at point: HistoryPoint, reach: HistoryQuery.Reach = .all) -> Self {
-        Self(query: .history(HistoryQuery(.get(key: key), at: point, reach: reach)), value: get(key).value)
+    static func get(_ key: [UInt8], at point: HistoryPoint, origin: HistoryQuery.Origin = .history) -> Self {
+        Self(query: .history(HistoryQuery(.get(key: key), at: point, origin: origin)), value: get(key).value)
     }
 }
 
@@ -58,10 +58,10 @@ extension TypedQuery<VersionPage> {
 }
 
 extension TypedQuery<RangePage> {
-    static func page(_ range: RangeQuery, at point: HistoryPoint, reach: HistoryQuery.Reach = .all, pin: Pin? = nil)
-        -> Self
-    {
-        var query = HistoryQuery(.range(range), at: point, reach: reach)
+    static func page(
+        _ range: RangeQuery, at point: HistoryPoint, origin: HistoryQuery.Origin = .history, pin: Pin? = nil
+    ) -> Self {
+        var query = HistoryQuery(.range(range), at: point, origin: origin)
         query.pin = pin
         return Self(query: .history(query), value: page(range).value)
     }

@@ -23,10 +23,13 @@ protocol RequestHandler {
     /// - Throws: an error response if the body is invalid for the endpoint.
     mutating func serve(_ body: ByteBuffer, _ context: RequestContext) throws(HTTPFailure) -> RequestStep
 
+    /// The response to a query that the node has rejected; nil for the usual one.
+    func failure(ofRead rejection: Rejection) -> HTTPFailure?
+
     /// Returns, once, a transaction that removes what the request has stored for its own duration. Like ``takeUndo()``,
     /// it is called only if the route's dialect ``Dialect/needsCleanup``.
     func takeCleanup() -> Transaction?
-    /// Returns, once, the transactions that take back a success whose client will not learn of it.
+    /// Returns, once, the transactions that take back what the client has gained, in case it will not learn of it.
     func takeUndo() -> [Transaction]
 }
 
@@ -37,6 +40,7 @@ extension RequestHandler {
     var finishesWithoutClient: Bool { false }
 
     func rejection(_ limits: GatewayLimits) -> HTTPFailure? { nil }
+    func failure(ofRead rejection: Rejection) -> HTTPFailure? { nil }
     func takeCleanup() -> Transaction? { nil }
     func takeUndo() -> [Transaction] { [] }
 }
@@ -113,6 +117,7 @@ final class RequestContext {
     /// See ``RequestFields``.
     let isHTTP10: Bool
     let acceptsEvents: Bool
+    let requiresLeader: Bool
     let lastEventID: String?
     let authorization: String?
     /// See ``Dialect/acceptsSessions``.
@@ -134,6 +139,7 @@ final class RequestContext {
         idempotency = fields.idempotency
         isHTTP10 = fields.isHTTP10
         acceptsEvents = fields.acceptsEvents
+        requiresLeader = fields.requiresLeader
         lastEventID = fields.lastEventID
         authorization = fields.authorization
         self.acceptsSessions = acceptsSessions
@@ -141,6 +147,7 @@ final class RequestContext {
     }
 
     var limits: GatewayLimits { host.options.limits }
+    var level: Level { host.service.status.level }
 
     /// Who sent the request, by this node's newest tokens.
     var identity: Identity {

@@ -133,7 +133,10 @@ extension HTTPFailure {
         case .overflow:
             HTTPFailure(.conflict, "an increment would overflow 64 bits, so nothing was changed", outcome: .notApplied)
         case .keyMissing:
-            HTTPFailure(.keyNotFound, "a key to touch does not exist, so nothing was changed", outcome: .notApplied)
+            HTTPFailure(
+                .keyNotFound,
+                "a key to touch, or to put with \"keep_ttl\", does not exist or has expired, so nothing was changed",
+                outcome: .notApplied)
         case .keyLeased:
             HTTPFailure(
                 .conflict, "a key to touch belongs to lease \(decision.lease), so nothing was changed; renew the lease",

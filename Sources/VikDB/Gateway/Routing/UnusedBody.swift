@@ -6,7 +6,7 @@ import VikWire
 struct UnusedBody {
     /// The parameters of all routes, and what other stores call them, without capitals, dashes and underscores.
     private static let parameters: Set<String> = [
-        "after", "all", "allowfulldisk", "at", "backup", "backupdue", "backuptime", "cluster", "consistency",
+        "after", "all", "allowfulldisk", "at", "backup", "backupdue", "backuptime", "by", "cluster", "consistency",
         "countonly", "deleted", "dryrun", "encoding", "end", "forward", "from", "increment", "initial", "keepttl",
         "key", "keysonly", "lastused", "lease", "limit", "lost", "minindex", "oldest", "order", "pin", "prefix",
         "progress", "recurse", "recursive", "revision", "separator", "since", "size", "snapshot", "start", "through",

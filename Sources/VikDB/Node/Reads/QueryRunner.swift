@@ -133,8 +133,9 @@ final class QueryRunner: Sendable {
         switch query {
         case .pinned(let pin, let range):
             try readPinning(pin, for: token, current: view, now: now) { view throws(StorageError) in
-                .served(.page(try view.page(range)), index: view.index)
+                .served(.page(try lanes.engine.page(range, in: view)), index: view.index)
             }
+        case .range(let range): .served(.page(try lanes.engine.page(range, in: view)), index: view.index)
         case .listing(let query): try page(query, current: view, now: now)
         case .changes(nil, _): .served(.changes(ChangeBatch(through: view.index)), index: view.index)
         case .changes(let index?, let maxBytes):
@@ -150,7 +151,7 @@ final class QueryRunner: Sendable {
                 try outcome(of: query, isStale: isStale, view)
             }
         case .log(let index): try logPage(after: index, view)
-        case .get, .range, .stateHash, .decide, .lease, .leases, .tokens:
+        case .get, .stateHash, .decide, .lease, .leases, .tokens:
             .served(try view.execute(query), index: view.index)
         }
     }
@@ -159,12 +160,8 @@ final class QueryRunner: Sendable {
     {
         // A page is bulk work, which must not occupy one of the few threads that serve reads from memory.
         if view.state.access == .withoutWaiting, query.isPaged { throw .wouldWait }
-        let floor: LogIndex =
-            switch query.reach {
-            case .all: 0
-            case .uncompacted: lanes.engine.stateMachine.cutoffs.compacted
-            case .recent: max(lanes.engine.stateMachine.cutoffs.compacted, lanes.log.base.index)
-            }
+        var floor: LogIndex = query.isRecentOnly ? lanes.log.base.index : 0
+        if query.origin == .etcd { floor = max(floor, lanes.engine.stateMachine.cutoffs.compacted) }
         return switch try lanes.engine.execute(query, in: view, floor: floor, isStale: isStale) {
         case .found(let result, let index): .served(result, index: index)
         case .gone(let extent): .notServed(.beforeHistory(extent))

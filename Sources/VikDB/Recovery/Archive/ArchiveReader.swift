@@ -80,6 +80,7 @@ package struct ArchiveReader {
         case nil: catalog.lastIndex
         case .index(let index): index
         case .time(let time): try ArchiveTimeline.index(at: time, in: catalog, storage)
+        case .withinSecond(let time): try ArchiveTimeline.index(at: time, hasFraction: true, in: catalog, storage)
         }
     }
 

@@ -24,10 +24,11 @@ struct ArchiveTimeline {
 
     /// The last entry before the second `time`. It may be lower than a node's result, but has the same keys.
     ///
+    /// - Parameter hasFraction: whether a later moment of that second is meant.
     /// - Throws: ``ArchiveError/unreachable(_:)`` unless the archive has exactly one such state.
-    static func index(at time: UnixTime, in catalog: ArchiveCatalog, _ storage: any ArchiveStorage)
-        throws(ArchiveError) -> LogIndex
-    {
+    static func index(
+        at time: UnixTime, hasFraction: Bool = false, in catalog: ArchiveCatalog, _ storage: any ArchiveStorage
+    ) throws(ArchiveError) -> LogIndex {
         var window = time...time
         while true {
             var search = ArchiveTimeline(
@@ -36,23 +37,35 @@ struct ArchiveTimeline {
             for period in catalog.periods { try search.add(period) }
             let decisive = (try? search.timeline.decisiveTimes(for: time)) ?? window
             let wider = min(window.lowerBound, decisive.lowerBound)...max(window.upperBound, decisive.upperBound)
-            if wider == window || search.isInHole { return try search.resolve() }
+            if wider == window || search.isInHole { return try search.resolve(hasFraction: hasFraction) }
             window = wider
         }
     }
 
-    private mutating func resolve() throws(ArchiveError) -> LogIndex {
+    private mutating func resolve(hasFraction: Bool) throws(ArchiveError) -> LogIndex {
         // The labels are in memory, so this cannot fail.
         switch try? timeline.resolve(time) {
         case .state(let index):
             // The clock was set back, and may have passed the time again since the last write.
             if let last = try? timeline.lastLabel(), last.time < time { throw ambiguity([index, catalog.lastIndex]) }
+            if hasFraction { try requireQuietSecond(after: index) }
             return try withoutLaterClockEntries(before: index)
         case .ambiguous(let states) where !isInHole: throw ambiguity(states)
         // Without a later write, nothing shows that the archiver was still running at that time.
         case .ambiguous, .afterLastLabel, .beforeFirstLabel, nil:
             throw catalog.unreachable(WallClock.text(of: time), after: catalog.periods.last { $0.firstTime <= time })
         }
+    }
+
+    /// - Throws: if anything was written in the second ``time``, which begins after the entry `start`.
+    private mutating func requireQuietSecond(after start: LogIndex) throws(ArchiveError) {
+        var next: TimeLabel? = try? timeline.label(of: start + 1)
+        guard next?.time == time else { return }
+        while let label = next, label.time == time { next = try? timeline.firstLabel(after: label.index) }
+        let end: LogIndex = next.map { $0.index - 1 } ?? catalog.lastIndex
+        throw .unreachable(
+            "an archive knows times only to the second, and there were writes within \(WallClock.text(of: time)); use "
+                + "-at \(start) for the start of that second, or a later version up to \(end)")
     }
 
     private mutating func ambiguity(_ states: [LogIndex]) -> ArchiveError {

@@ -111,7 +111,8 @@ extension FileDump {
             }
         let put = "put \(quoted(ValueHead.value(of: value))), created by entry \(head.created), write \(head.writes)"
         let touch = head.version.map { ", touched at version \($0)" } ?? ""
-        return put + end + touch + Self.text(ofAuthor: head.author)
+        let etcdVersion: String = head.etcdVersion.map { ", etcd version \($0)" } ?? ""
+        return put + etcdVersion + end + touch + Self.text(ofAuthor: head.author)
     }
 
     /// Returns nil if the record's value adds no information to its key.

@@ -27,7 +27,7 @@ package final class Engine: Sendable {
         var unsealedLogBytes = 0
         /// Bytes of keys and values in all commands applied since the engine was opened.
         var appliedBytes: UInt64 = 0
-        /// Runs of deleted keys that range deletes can skip.
+        /// Runs of deleted keys that scans can skip.
         var gaps: KeyGaps
         var stateMachine = StateMachine.ApplyState()
         /// Why an entry could not be applied. Nothing may be applied after it.
@@ -38,7 +38,7 @@ package final class Engine: Sendable {
     struct Published {
         var state: ReadState
         /// As of the last entry applied, or the next one. An entry only discovers gaps that existed before it.
-        var gaps = KeyGaps()
+        var gaps: KeyGaps
         /// As of the end of the last background job.
         var maintenance: TableMaintenance.Status
         /// A sweep that was requested and has not begun.
@@ -104,7 +104,8 @@ package final class Engine: Sendable {
                 gaps: KeyGaps(minSteps: options.minGapSteps)))
         published = Mutex(
             Published(
-                state: ReadState(active: memtable, sealed: [], version: version), maintenance: maintenance.status,
+                state: ReadState(active: memtable, sealed: [], version: version),
+                gaps: KeyGaps(minSteps: options.minGapSteps), maintenance: maintenance.status,
                 history: HistoryState(damage: maintenance.damageAtStartup)))
         applied = Atomic(flushed.index)
         tombstoneLimit = Atomic(version.metadata.tombstonesWorthFlushing(options))

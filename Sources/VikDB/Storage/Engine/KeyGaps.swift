@@ -4,8 +4,8 @@ import VikWire
 /// Key ranges that contain no live user keys, only deleted keys that merges have not dropped yet. Range reads and range
 /// deletes jump over these gaps, so each deleted key is scanned once rather than every time.
 ///
-/// Gaps affect only how long an entry takes to apply, never its result. ``Engine/Writer`` maintains them, and only
-/// range deletes discover them. Each view has the gaps that were known when it was opened.
+/// Gaps affect only how long an entry takes to apply, never its result. ``Engine/Writer`` maintains them. Range
+/// deletes discover them, and reads point them out (``Engine/page(_:in:)``). Each view has the gaps that were known when it was opened.
 struct KeyGaps: Sendable {
     private struct Gap: Sendable {
         var start: [UInt8]
@@ -16,7 +16,7 @@ struct KeyGaps: Sendable {
     }
 
     private static let maxCount = 250
-    /// Gaps are dropped after this many entries without a range delete, so that plain writes stop paying for them.
+    /// Gaps are dropped after this many entries without a use, so that plain writes stop paying for them.
     private static let unusedEntries: Int = 100_000
 
     /// After stepping over this many deleted keys, a scan checks whether it is inside a known gap.
@@ -48,9 +48,14 @@ struct KeyGaps: Sendable {
         position(around: key).map { gaps[$0].end }
     }
 
+    /// The start of the gap that contains `key`; nil if `key` is not in a known gap.
+    func start(around key: UnsafeRawBufferPointer) -> [UInt8]? {
+        position(around: key).map { gaps[$0].start }
+    }
+
     // MARK: Updates
 
-    /// Records that the entry at `index` deletes a range.
+    /// Records that the gaps were needed at `index`.
     mutating func noteUse(at index: LogIndex) { usedAt = index }
 
     /// Returns the gaps to publish to readers, or nil if they have not changed.

@@ -9,8 +9,9 @@ import VikWire
 ///
 /// Tags: 1 = index of the entry that created the key, 2 = number of writes since then, 3 = expiry time in milliseconds
 /// on the cluster's clock, 4 = the etcd id of the key's lease, 5 = the version, if a touch has kept that of
-/// an earlier entry, 6 = the author's token. A plain put does not read the previous version, so the key counts as newly
-/// created and never expires; it has a head only to name its author. A tombstone has its author's token as its value.
+/// an earlier entry, 6 = the author's token, 7 = the key's explicit etcd version. A plain put does not read the
+/// previous version, so the key counts as newly created and never expires; it has a head only to name its author. A
+/// tombstone has its author's token as its value.
 package struct ValueHead: Equatable {
     private enum Tag: UInt8 {
         case created = 1
@@ -20,9 +21,12 @@ package struct ValueHead: Equatable {
         case version = 5
         /// Always the last field.
         case author = 6
+        /// Always the third field.
+        case etcdVersion = 7
     }
 
     private static let fieldBytes = 9
+    private static let thirdField: Int = 1 + 2 * fieldBytes
     /// The maximum size of a head.
     static let maxBytes = 1 + Int(UInt8.max)
     /// Where a key's count of writes stops. No real key gets there.
@@ -34,11 +38,14 @@ package struct ValueHead: Equatable {
     /// Nil if the version is the index of the entry that wrote this head.
     package var version: LogIndex?
     package var author: TokenID?
+    /// See ``/VikWire/KeyMetadata/explicitEtcdVersion``.
+    package var etcdVersion: UInt64?
 
     init(
         created: LogIndex, writes: UInt64, expiration: Expiration? = nil, version: LogIndex? = nil,
-        author: TokenID? = nil
+        author: TokenID? = nil, etcdVersion: UInt64? = nil
     ) {
+        self.etcdVersion = etcdVersion
         self.author = author
         self.version = version
         self.created = created
@@ -56,6 +63,7 @@ package struct ValueHead: Equatable {
         var expiration: Expiration?
         var version: LogIndex?
         var author: TokenID?
+        var etcdVersion: UInt64?
         for field in stride(from: 1, to: 1 + length, by: Self.fieldBytes) {
             let number = stored.loadUnaligned(fromByteOffset: field + 1, as: UInt64.self).bigEndian
             switch Tag(rawValue: stored[field]) {
@@ -68,11 +76,18 @@ package struct ValueHead: Equatable {
                 version = LogIndex(rawValue: number)
             case .author where field + Self.fieldBytes > length && TokenID(rawValue: number).isValid:
                 author = TokenID(rawValue: number)
-            case .created, .writes, .deadline, .lease, .version, .author, nil: return nil
+            case .etcdVersion where field == Self.thirdField && 1...Self.maxWrites ~= number: etcdVersion = number
+            case .created, .writes, .deadline, .lease, .version, .author, .etcdVersion, nil: return nil
             }
         }
         guard let created, let writes else { return nil }
-        self.init(created: created, writes: writes, expiration: expiration, version: version, author: author)
+        self.init(
+            created: created, writes: writes, expiration: expiration, version: version, author: author,
+            etcdVersion: etcdVersion)
+    }
+
+    var metadata: KeyMetadata {
+        KeyMetadata(created: created, writes: writes, expiration: expiration, etcdVersion: etcdVersion)
     }
 
     static func tombstone(by author: TokenID) -> [UInt8] { [UInt8](bigEndian: author.rawValue) }
@@ -91,6 +106,7 @@ package struct ValueHead: Equatable {
         let fieldCount = length / fieldBytes
         // Every head has the fields `created` and `writes`.
         if fieldCount <= 2 { return TableFooter.versionWithHeads }
+        if stored[thirdField] == Tag.etcdVersion.rawValue { return TableFooter.versionWithEtcdVersions }
         let lastField = 1 + (fieldCount - 1) * fieldBytes
         if stored[lastField] == Tag.author.rawValue { return TableFooter.versionWithHistory }
         guard fieldCount == 3 else { return TableFooter.versionWithCounters }
@@ -109,6 +125,7 @@ package struct ValueHead: Equatable {
     /// Returns `value` prefixed with this head.
     func with(_ value: [UInt8]) -> [UInt8] {
         var fields = [(Tag.created, created.rawValue), (Tag.writes, writes)]
+        if let etcdVersion { fields.append((.etcdVersion, etcdVersion)) }
         switch expiration {
         case .at(let time): fields.append((.deadline, time.rawValue))
         case .withLease(let lease): fields.append((.lease, lease))
@@ -158,7 +175,7 @@ extension StoredValue {
         self.init(
             bytes: Self.copy(ValueHead.value(of: stored), atMost: limit),
             version: head.version ?? InternalKey.index(key),
-            created: head.created, writes: head.writes, expiration: head.expiration)
+            created: head.created, writes: head.writes, expiration: head.expiration, etcdVersion: head.etcdVersion)
     }
 
     @inline(__always)

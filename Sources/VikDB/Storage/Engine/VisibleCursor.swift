@@ -58,7 +58,7 @@ package struct VisibleCursor: ~Copyable {
         let head = InternalKey.hasHead(key) ? ValueHead(of: storedValue) : nil
         return RangePage.Item(
             key: [UInt8](userKey), value: value, version: head?.version ?? index,
-            metadata: head.map { KeyMetadata(created: $0.created, writes: $0.writes, expiration: $0.expiration) })
+            metadata: head?.metadata)
     }
 
     /// Moves to the first key at or after `key`.
@@ -148,6 +148,17 @@ extension VisibleCursor {
     /// Moves to the last key.
     package mutating func seekToLast() throws(StorageError) {
         try seek(.firstLocal, before: UnsafeRawBufferPointer(start: nil, count: 0))
+    }
+
+    /// Returns ``skipped``, and counts from zero again.
+    mutating func takeSkipped() -> Int { exchange(&skipped, with: 0) }
+
+    /// Resumes a paused backward scan until the next pause. If the cursor is in a known gap, it jumps to its start.
+    mutating func resumeBackward(over gaps: KeyGaps) throws(StorageError) {
+        skipped = 0
+        isPaused = false
+        guard let start = gaps.start(around: userKey) else { return try settleBackward() }
+        try start.span.withUnsafeBytes { start throws(StorageError) in try seek(.user, before: start) }
     }
 
     package mutating func previous() throws(StorageError) {

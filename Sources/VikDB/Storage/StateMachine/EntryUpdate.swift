@@ -77,7 +77,8 @@ struct EntryUpdate {
             let isTouch = value.version != index
             let head = ValueHead(
                 created: value.created, writes: value.writes, expiration: value.expiration,
-                version: isTouch ? value.version : nil, author: isTouch ? nil : author)
+                version: isTouch ? value.version : nil, author: isTouch ? nil : author,
+                etcdVersion: value.metadata.explicitEtcdVersion)
             // A value without a head counts as written by a plain put, so that head need not be stored.
             let isPlain = head == ValueHead(created: index, writes: 1)
             value.bytes.withUnsafeBytes {

@@ -63,7 +63,7 @@ enum HistoryCapacity {
         do {
             guard let status = try await status(db) else { return "this node keeps no history, so there is no undo" }
             let safeBytes = status.maxSize / 100 * safePercent
-            let scan = db.withTimeout(timeout).scan(prefix: prefix, consistency: .stale)
+            let scan = db.withTimeout(timeout).scan(prefix: prefix, consistency: .stale).latestPages()
             guard try await exceeds(safeBytes, scan) else { return nil }
             return "these keys take more than \(size(safeBytes)), to which history may be cut, since -history-max and "
                 + "the free disk space leave \(size(status.maxSize)); so an undo may be impossible"

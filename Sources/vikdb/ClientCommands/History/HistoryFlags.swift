@@ -15,7 +15,7 @@ package struct HistoryFlags: ParsableArguments {
     @Argument(help: "A key, unless -prefix is given.")
     var key: String?
 
-    @Option(name: .both("prefix"), help: .value("text", "All keys with this prefix. An empty one means every key."))
+    @Option(name: .both("prefix"), help: .value("text", "All keys with this prefix."))
     var prefix: String?
 
     @OptionGroup var keys: KeyFlags
@@ -100,13 +100,14 @@ extension FlagValues {
     /// Parses a version, a time, or a duration that stands for that long ago.
     @Sendable package static func point(_ text: String) throws -> VikClient.Point {
         if let version = UInt64(text) { return .version(version) }
-        if let time = UnixTime(text: text.utf8) {
+        if let point = HistoryPoint(time: text.utf8), let time = point.second {
             // A minute allows for clocks that differ.
             guard time <= WallClock.now.adding(.seconds(60)) else {
                 throw ValidationError(
                     "that is in the future; check its time zone, since it is \(WallClock.text(of: WallClock.now))")
             }
-            return .time(Date(timeIntervalSince1970: Double(time.seconds)))
+            // It matters only whether there is a fraction.
+            return .time(Date(timeIntervalSince1970: Double(time.seconds) + (point == .time(time) ? 0 : 0.5)))
         }
         let hasUnit = text.last?.isLetter == true
         guard hasUnit, let age = try? duration(lifetimes)(text) else {
@@ -115,7 +116,7 @@ extension FlagValues {
             )
         }
         let seconds = Double(age.wholeMilliseconds) / 1_000
-        return .time(Date.now.addingTimeInterval(-seconds))
+        return .time(Date(timeIntervalSince1970: (Date.now.timeIntervalSince1970 - seconds).rounded(.down)))
     }
 }
 

@@ -1,5 +1,6 @@
 import ArgumentParser
 import FoundationEssentials
+import Glibc
 import VikClient
 import VikCommandLine
 
@@ -43,7 +44,7 @@ struct ListHistoryCommand: RemoteCommand {
         help: .value("version", "For -forget: the oldest state to keep.", default: "the current one"))
     var through: UInt64?
 
-    @Flag(name: .both("yes"), help: "For -forget: do not ask on a terminal.")
+    @Flag(name: .both("yes"), help: "For -forget: do not ask. Required without a terminal.")
     var isConfirmed: Bool = false
 
     @OptionGroup var cluster: ClusterFlags
@@ -116,7 +117,10 @@ struct ListHistoryCommand: RemoteCommand {
     }
 
     private func forget(_ db: VikClient) async throws {
-        if !isConfirmed, Confirmation.canAsk {
+        if !isConfirmed {
+            guard Confirmation.canAsk else {
+                throw CommandFailure("there is no terminal to ask in: add -yes to erase all history", status: EX_USAGE)
+            }
             try Confirmation.require("Erase the history of all keys? Earlier changes can then not be undone.")
         }
         let version = try await db.forgetHistory(through: through)

@@ -30,6 +30,9 @@ struct UndoCommand: RemoteCommand {
 
     @OptionGroup var selection: HistoryFlags
 
+    @Flag(name: .both("all"), help: "Every key, instead of one key or prefix.")
+    var isAll: Bool = false
+
     @Option(
         name: .both("since"), help: .point("Take back all changes after this point, instead of only the latest."),
         transform: FlagValues.point)
@@ -52,7 +55,13 @@ struct UndoCommand: RemoteCommand {
     /// Whether the keys come from the record of an earlier undo, instead of from history.
     private var usesRecord: Bool { resumed != nil || reverted != nil }
 
-    func validate() throws {
+    mutating func validate() throws {
+        if isAll {
+            guard !selection.hasKeys else { throw ValidationError("expected only one of a key, -prefix and -all") }
+            selection.prefix = ""
+        } else if selection.prefix?.isEmpty == true {
+            throw ValidationError("-prefix is empty; to take back the changes to every key, use -all")
+        }
         guard usesRecord else {
             try selection.requireKeys()
             if isConfirmed, since == nil {

@@ -43,7 +43,8 @@ final class UndoOutput {
 
     /// The command that returns the selected keys to a version.
     func command(since version: UInt64) throws(CommandFailure) -> String {
-        "vikdb undo \(try selection.shellArguments()) -since \(version)" + connection
+        let keys: String = selection.prefix == "" ? "-all" : try selection.shellArguments()
+        return "vikdb undo \(keys) -since \(version)" + connection
     }
 
     /// Says how to go on after an interruption, unless the user has already seen the path of the record.

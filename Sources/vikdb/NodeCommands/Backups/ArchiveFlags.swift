@@ -44,6 +44,9 @@ struct FollowFlags: ParsableArguments {
         if hasSchedule, !isOn {
             throw ValidationError("-interval, -full-every and -keep are for -follow")
         }
+        if keep != nil, options.retention < options.backupInterval {
+            throw ValidationError("-keep is shorter than -full-every; note that the unit m means minutes")
+        }
     }
 
     var options: ArchiveOptions {
@@ -104,7 +107,7 @@ struct PointFlags: ParsableArguments {
     @Sendable private static func point(_ text: String) throws -> HistoryPoint {
         let point = try FlagValues.point(text)
         if case .version(let index) = point { return .index(LogIndex(rawValue: index)) }
-        return .time(UnixTime(rfc3339: point.parameter.utf8) ?? UnixTime(seconds: 0))
+        return HistoryPoint(time: point.parameter.utf8) ?? .time(UnixTime(seconds: 0))
     }
 
     /// Rebuilds that state if `path` is an archive.

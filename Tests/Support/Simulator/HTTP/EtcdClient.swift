@@ -9,6 +9,8 @@ final class EtcdClient {
     private let number: Int
     private unowned let workload: HTTPWorkload
     private var writes = 0
+    /// The level for which a response is being checked.
+    private var level = Level.newest
 
     init(number: Int, _ workload: HTTPWorkload) {
         self.number = number
@@ -25,7 +27,8 @@ final class EtcdClient {
             switch workload.draw(0...9) {
             case 0, 1: range()
             case 2: delete(anyKey())
-            case 3...5: put(anyKey(), value)
+            case 3, 4: put(anyKey(), value)
+            case 5 where workload.profile.firstLevel >= .safeDefaults: compareVersion(of: anyKey(), thenPut: value)
             default: nestedTransaction(value)
             }
         }
@@ -44,21 +47,28 @@ final class EtcdClient {
                 if ![8, 12, 14].contains(response.number("code")) { workload.fail(call, response) }
                 return
             }
-            let expected = check(revision)
+            let expected = workload.possibleLevels.map { level in
+                self.level = level
+                return check(revision) + "}"
+            }
             let fields = response.body.drop { $0 != "}" }.dropFirst()
-            if revision < floor || fields != expected + "}" { workload.fail(call, response, "instead of \(expected)") }
+            if revision < floor || !expected.contains(String(fields)) {
+                workload.fail(call, response, "instead of \(expected)")
+            }
             workload.acknowledged = max(workload.acknowledged, revision)
             workload.simulation.coverage[event] += 1
         }
     }
 
     private func keyValue(_ key: String, at index: LogIndex) -> String? {
-        workload.model.get(key, at: index).map { Self.keyValue(key.base64, $0.bytes, $0.version, $0.metadata) }
+        workload.model.get(key, at: index).map { Self.keyValue(key.base64, $0.bytes, $0.version, $0.metadata, level) }
     }
 
-    static func keyValue(_ key: String, _ value: [UInt8], _ version: LogIndex, _ metadata: KeyMetadata) -> String {
+    static func keyValue(_ key: String, _ value: [UInt8], _ version: LogIndex, _ metadata: KeyMetadata, _ level: Level)
+        -> String
+    {
         var text = #"{"key":"\#(key)","create_revision":"\#(metadata.created)","mod_revision":"\#(version)""#
-        text += #","version":"\#(metadata.writes)""#
+        text += #","version":"\#(level >= .safeDefaults ? metadata.etcdVersion : metadata.writes)""#
         if case .withLease(let lease) = metadata.expiration { text += #","lease":"\#(Int64(bitPattern: lease))""# }
         return text + (value.isEmpty ? "}" : #","value":"\#(value.base64)"}"#)
     }
@@ -80,6 +90,27 @@ final class EtcdClient {
     private func delete(_ key: String) {
         call("deleterange", #"{"key":"\#(key.base64)"}"#, counting: .etcdWrites) { [self] revision in
             workload.changes(at: revision).isEmpty ? "" : #","deleted":"1""#
+        }
+    }
+
+    /// A comparison of `version` must fail after any put, also after a native one. As in etcd, it may hold again if the
+    /// key was deleted.
+    private func compareVersion(of key: String, thenPut value: String) {
+        let readAt = workload.acknowledged
+        guard let seen = workload.model.get(key, at: readAt) else { return put(key, value) }
+        let comparison = #"{"key":"\#(key.base64)","target":"VERSION","version":"\#(seen.etcdVersion)"}"#
+        let put = #"{"request_put":{"key":"\#(key.base64)","value":"\#(value.base64)"}}"#
+        call("txn", #"{"compare":[\#(comparison)],"success":[\#(put)]}"#, counting: .etcdWrites) { [self] revision in
+            let current = workload.model.get(key, at: revision - 1)
+            guard current?.etcdVersion == seen.etcdVersion else { return "" }
+            let wasDeleted = (readAt..<revision).contains { index in
+                workload.changes(at: index).contains { String(buffer: $0.key) == key && $0.value == nil }
+                    || workload.model.get(key, at: index) == nil
+            }
+            if current?.version != seen.version, !wasDeleted {
+                workload.simulation.fail("\(key) has etcd's version \(seen.etcdVersion) again at entry \(revision)")
+            }
+            return #","succeeded":true,"responses":[{"response_put":{"header":{"revision":"\#(revision)"}}}]"#
         }
     }
 

@@ -75,8 +75,12 @@ final class EtcdWatcher {
         } else if head.string("key") == nil {
             if !message.hasSuffix(#""created":true}}"#) || revision > position { fail(id, message) }
         } else {
-            let expected = (position..<max(position, revision)).compactMap { events(of: watches[id], at: $0 + 1) }
-            if expected.count != 1 || !message.hasSuffix(#","events":[\#(expected[0])]}}"#) { fail(id, message) }
+            let isRight = workload.possibleLevels.contains { level in
+                let indexes = position..<max(position, revision)
+                let expected = indexes.compactMap { events(of: watches[id], at: $0 + 1, level) }
+                return expected.count == 1 && message.hasSuffix(#","events":[\#(expected[0])]}}"#)
+            }
+            if !isRight { fail(id, message) }
             simulation.coverage[watches[id].wantsPrevious ? .etcdPreviousValues : .etcdEvents] += 1
             watches[id].position = revision
         }
@@ -95,16 +99,19 @@ final class EtcdWatcher {
         simulation.fail("after \(watches[id].position) etcd's watch \(id) gets \(message.prefix(400))")
     }
 
-    private func events(of watch: Watch, at index: LogIndex) -> String? {
+    private func events(of watch: Watch, at index: LogIndex, _ level: Level = .newest) -> String? {
         let changes = workload.changes(at: index).filter { watch.range.contains(String(buffer: $0.key)) }
         let events = changes.map { change in
             let key = change.key.readableBytesView.base64
             let previous = watch.wantsPrevious ? workload.model.get(String(buffer: change.key), at: index - 1) : nil
-            let end = previous.map { #","prev_kv":\#(EtcdClient.keyValue(key, $0.bytes, $0.version, $0.metadata))}"# }
+            let end = previous.map {
+                #","prev_kv":\#(EtcdClient.keyValue(key, $0.bytes, $0.version, $0.metadata, level))}"#
+            }
             guard let value = change.value, let metadata = change.metadata else {
                 return #"{"type":"DELETE","kv":{"key":"\#(key)","mod_revision":"\#(index)"}"# + (end ?? "}")
             }
-            return #"{"kv":"# + EtcdClient.keyValue(key, Array(value.readableBytesView), index, metadata) + (end ?? "}")
+            return #"{"kv":"# + EtcdClient.keyValue(key, Array(value.readableBytesView), index, metadata, level)
+                + (end ?? "}")
         }
         return events.isEmpty ? nil : events.joined(separator: ",")
     }

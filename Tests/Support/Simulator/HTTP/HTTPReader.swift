@@ -1,3 +1,4 @@
+import VikStorage
 import VikStorageTestSupport
 import VikTestSupport
 import VikWire
@@ -19,7 +20,9 @@ final class HTTPReader {
             }
             let limit = workload.pick(3, 1_000)
             let prefix = limit == 3 ? "w/" : workload.pick("w/", "b/")
-            page("/kv/range?prefix=\(prefix)&limit=\(limit)&snapshot=true", of: prefix, at: workload.anyNode(), nil)
+            let mayUseHistory = workload.simulation.profile.engineOptions.history != nil && workload.chance(70)
+            let query = "prefix=\(prefix)&limit=\(limit)" + (mayUseHistory ? "" : "&snapshot=true")
+            page("/kv/range?" + query, of: prefix, at: workload.anyNode(), nil)
         }
     }
 
@@ -89,6 +92,7 @@ final class HTTPReader {
         workload.call(call, at: node) { [self] response in
             guard let response, response.status == 200, let index = response.index("index") else { return next() }
             workload.simulation.coverage[.httpPages] += 1
+            if target.contains("&pages=") { workload.simulation.coverage[.pagesFromHistory] += 1 }
             let listed = response.body.text(after: #""items":["#, upTo: "]") ?? ""
             let items = (before?.1 ?? []) + listed.utf8.split(separator: UInt8(ascii: "}")).compactMap { String($0) }
             if before.map({ $0.0 != index }) ?? (index < floor) {
@@ -97,13 +101,24 @@ final class HTTPReader {
             if let path = response.string("next_path") {
                 // Most clients read on. The others leave their pin behind.
                 guard workload.isIssuing, workload.chance(95) else { return next() }
-                return page(path, of: prefix, at: node, (index, items))
+                if path.contains("&pin=") { return page(path, of: prefix, at: node, (index, items)) }
+                // Below level 13 a path names no state.
+                guard path.contains("&pages=\(index)&") else { return next() }
+                return page(path, of: prefix, at: workload.anyNode(), (index, items))
             }
             let expected = workload.model.range(from: prefix, to: prefix + "~", at: index)
+            // A page from history counts the time left from its own moment.
+            func comparable(_ text: String) -> Substring {
+                guard target.contains("&pages="), let field = text.firstRange(of: #""expires_in":"#) else {
+                    return text[...]
+                }
+                return text[..<field.upperBound]
+            }
             guard items.count == expected.count,
                 zip(items, expected).allSatisfy({ [workload] in
                     $0.string("key") == $1.key.base64 && $0.string("value") == $1.value.base64
-                        && $0.hasSuffix(workload.model.get($1.key, at: index)?.metadata.json ?? "?")
+                        && comparable($0).hasSuffix(
+                            comparable(workload.model.get($1.key, at: index)?.metadata.json ?? "?"))
                 })
             else { return workload.fail(call, response, "but the state has \(expected.count) keys") }
             next()

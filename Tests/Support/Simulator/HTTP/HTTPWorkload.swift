@@ -32,6 +32,8 @@ final class HTTPWorkload {
 
     var model: StateModel { simulation.oracle.model }
     var level: Level { simulation.oracle.configuration?.level ?? .first }
+    /// The levels that a node may believe in. While the level rises, it may lag or be ahead of what is committed.
+    var possibleLevels: [Level] { profile.raisesLevel ? [profile.firstLevel, .newest] : [level] }
 
     func run() {
         defer { for node in simulation.nodes { node.process?.gateway.take()?.shutDown() } }
@@ -161,7 +163,8 @@ final class HTTPWorkload {
             text: "\(node.nodeName) answers \(request.brief): \(response.status) \(response.body.prefix(200))")
         if response.status == 501 { simulation.coverage[.httpNotEnabled] += 1 }
         if response.status == 507 { simulation.coverage[.httpDiskFull] += 1 }
-        if [0, 400, 405, 413, 500].contains(response.status)
+        // The client of history judges the rejection of a time.
+        if [0, 400, 405, 413, 500].contains(response.status) && !response.body.contains(#""candidates""#)
             || !profile.usesTokens && [401, 403].contains(response.status)
             || response.status == 501 && request.level <= profile.firstLevel
         {

@@ -22,7 +22,8 @@ final class HistoryClient {
             case 0..<30: write()
             case 30..<70: readState(at: .index(recentIndex()))
             case 70..<85:
-                readState(at: .time(UnixTime(seconds: workload.simulation.timeOfDay + 1 - workload.draw(0...6))))
+                let second = UnixTime(seconds: workload.simulation.timeOfDay + 1 - workload.draw(0...6))
+                readState(at: workload.chance(30) ? .withinSecond(second) : .time(second))
             case 85..<98: undo(since: recentIndex())
             default: forget(through: recentIndex(), then: next)
             }
@@ -59,7 +60,9 @@ final class HistoryClient {
                 if index >= response?.index("oldest") ?? 0 { workload.fail(call, response, "for a state that it has") }
                 coverage(index < forgotten ? .forgottenStates : .goneStates)
             }
-            if response?.body.contains(#""candidates""#) == true {
+            if response?.status == 400, case .withinSecond = point {
+                coverage(.rejectedFractions)
+            } else if response?.body.contains(#""candidates""#) == true {
                 if !workload.model.labels.hasWrongClock { workload.fail(call, response, "although no clock was wrong") }
                 coverage(.ambiguousTimes)
             }
@@ -84,6 +87,7 @@ final class HistoryClient {
             switch point {
             case .index(let index): "\(index)"
             case .time(let time): WallClock.text(of: time)
+            case .withinSecond(let time): "@\(time).25"
             }
         let isStale = workload.chance(30)
         read("/kv/range?prefix=\(prefix)&at=\(text)" + (isStale ? "&consistency=stale" : ""), from: point) {
@@ -91,13 +95,16 @@ final class HistoryClient {
             next()
             workload.simulation.coverage[.earlierStates] += 1
             let index = LogIndex(rawValue: body.index)
-            if case .time(let time) = point {
+            if let time = point.second {
                 workload.simulation.coverage[.statesByTime] += 1
                 let committed = max(floor, workload.simulation.oracle.committedIndex)
                 // A stale node may know that the time has passed from the next label alone.
                 let applied = Array(floor...committed) + (isStale ? [index + 1] : [])
                 if !applied.contains(where: { workload.model.labels.allows(index, at: time, applied: $0) }) {
                     return "which is not the state at that time"
+                }
+                if point == .withinSecond(time), let change = change(to: prefix, after: index, within: time, floor) {
+                    return "although entry \(change) changed the keys within that second"
                 }
             } else if point != .index(index) {
                 return "from another state"
@@ -106,6 +113,16 @@ final class HistoryClient {
             let isComplete = body.more == true || body.items.count == expected.count
             return isComplete && body.items.allSatisfy { expected[$0.key] == $0.value } ? nil : "but it had \(expected)"
         }
+    }
+
+    /// The first write of that second, among those up to `last`, after which the keys differ from those at `start`.
+    private func change(to prefix: String, after start: LogIndex, within second: UnixTime, _ last: LogIndex)
+        -> LogIndex?
+    {
+        let labels = workload.model.labels
+        guard !labels.hasWrongClock, start < last else { return nil }
+        let end = (start...last).first { labels.allows($0, at: second.adding(.seconds(1)), applied: last) } ?? start
+        return state(of: prefix, at: end) == state(of: prefix, at: start) ? nil : end
     }
 
     private func undo(since: LogIndex) {

@@ -177,4 +177,22 @@ import VikWire
             #expect(client.request("GET", "/version")?.code == "path_not_found")
         }
     }
+
+    @Test(arguments: [false, true]) func watchWithoutAMajorityEndsOnlyIfItAskedForALeader(asks: Bool) throws {
+        try EmbeddedGateway.run { gateway in
+            gateway.service.status.level = .newest
+            gateway.service.dictated = .served(.changes(ChangeBatch(through: 8)), index: 8)
+            let client = try gateway.client()
+            let body = #"{"create_request":{"key":"YQ=="}}"#
+            let header = asks ? "Grpc-Metadata-Hasleader: true\r\n" : ""
+            client.send(
+                Array("POST /v3/watch HTTP/1.0\r\n\(header)Content-Length: \(body.utf8.count)\r\n\r\n\(body)".utf8))
+            gateway.service.dictated = .notServed(.noQuorum)
+            gateway.advance(by: .seconds(100))
+            while client.receiveMore() {}
+            let stream = String(decoding: client.received, as: UTF8.self)
+            #expect(stream.contains(#""created":true"#), "\(stream)")
+            #expect(stream.contains("no leader") == asks && client.isClosed == asks, "\(stream)")
+        }
+    }
 }

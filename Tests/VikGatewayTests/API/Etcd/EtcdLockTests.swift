@@ -192,4 +192,73 @@ import VikWire
             #expect(keys == (isTakenAgain ? [holderKey, "a", "a/5"] : ["a"]))
         }
     }
+
+    /// Stores `a/HEX` with that lease, as a client of etcd's recipe does.
+    private func enterByRecipe(_ node: WatchedNode, lease: Int) throws {
+        try post(node, "lease/grant", #"{"TTL":600,"ID":\#(lease)}"#)
+        try post(node, "kv/put", #"{"key":"\#(base64("a/" + String(lease, radix: 16)))","lease":\#(lease)}"#)
+    }
+
+    private func revision(_ response: [String: Any]) throws -> Int {
+        try #require(((response["header"] as? [String: Any])?["revision"] as? String).flatMap { Int($0) })
+    }
+
+    @Test(arguments: [171, -171]) func lockWaitsForAnEarlierClientOfTheRecipeButNotForALaterOne(lease: Int) throws {
+        try withNode { node throws in
+            try enterByRecipe(node, lease: lease)
+            let waiter = try request(node, lease: 5, thenWaiters: 0)
+            try node.waitForWatchers(1)
+            try enterByRecipe(node, lease: 6)
+            let released = try revision(post(node, "lease/revoke", #"{"ID":\#(lease)}"#))
+            let granted = try #require(waiter.response()).json
+            #expect(granted["key"] as? String == base64("a/5"))
+            #expect(try revision(granted) >= released)
+        }
+    }
+
+    @Test func otherKeysUnderTheNameDoNotHoldTheLock() throws {
+        try withNode { node throws in
+            try post(node, "lease/grant", #"{"TTL":600,"ID":7}"#)
+            for key in ["a/8", "a/7/7", "a/data"] { try post(node, "kv/put", #"{"key":"\#(base64(key))","lease":7}"#) }
+            try node.put("a/7", "permanent")
+            #expect(key(try request(node, lease: 5, thenWaiters: 0)) == base64("a/5"))
+        }
+    }
+
+    @Test func holderByTheRecipeIsFoundBehindManyOtherKeys() throws {
+        try withNode { node throws in
+            let keys = (0..<1_000).map { base64("a/0\($0)") }
+            try node.write("POST", "/kv/batch", #"{"keys":\#(keys),"values":\#(keys.map { _ in "" })}"#)
+            try enterByRecipe(node, lease: 171)
+            let waiter = try request(node, lease: 5, thenWaiters: 0)
+            try node.waitForWatchers(1)
+            try post(node, "lease/revoke", #"{"ID":171}"#)
+            #expect(key(waiter) == base64("a/5"))
+        }
+    }
+
+    @Test(arguments: [1, 2]) func clientThatLeavesWhileItWaitsForTheRecipeLeavesNoKeys(requests: Int) throws {
+        try withNode { node throws in
+            try enterByRecipe(node, lease: 171)
+            var waiters: [TestClient] = []
+            for count in 1...requests {
+                waiters.append(try request(node, lease: 5, thenWaiters: 0))
+                try node.waitForWatchers(count)
+            }
+            waiters = []
+            try poll(for: "only the recipe's key") {
+                node.client().request("GET", "/kv/range?count_only=true")?.json["count"] as? Int == 1 ? () : nil
+            }
+        }
+    }
+
+    @Test func waitForTheRecipeFailsWhenTheOwnLeaseEnds() throws {
+        try withNode { node throws in
+            try enterByRecipe(node, lease: 171)
+            let waiter = try request(node, lease: 5, thenWaiters: 0)
+            try node.waitForWatchers(1)
+            try post(node, "lease/revoke", #"{"ID":5}"#)
+            #expect(waiter.response()?.status == 404)
+        }
+    }
 }

@@ -47,11 +47,12 @@ import VikWire
             try node.write(
                 "POST", "/kv/txn", #"{"then":[{"op":"touch","key":"aw==","ttl":900,"version":\#(version)}]}"#)
             #expect(try list(node, "/history?key=k") == ["k=v"])
-            #expect(try get(node, "/kv/aw?at=\(version)").json["expires_in"] == nil)
+            #expect(try get(node, "/kv/aw?at=\(version)").json["expires_in"] as? Int ?? 0 <= 500)
         }
     }
 
-    @Test func readAtATimeExcludesWritesInThatSecond() throws {
+    /// The node's clock shows 2027-01-15T08:00:00Z until the test changes `seconds`.
+    private func withClockedNode(_ body: (WatchedNode, _ seconds: Shared<UInt64>) throws -> Void) throws {
         let seconds = Shared<UInt64>(1_800_000_000)
         try withNode {
             // The node reads one clock after the other. They must agree, or time would seem set rather than passed.
@@ -62,11 +63,76 @@ import VikWire
             }
             $0.steadyClock = { MonotonicInstant(nanoseconds: reading.value * 1_000_000_000) }
         } _: { node in
+            try body(node, seconds)
+        }
+    }
+
+    @Test func readOfThePastReportsTheTimeThatIsLeftNow() throws {
+        try withNode { node in
+            try node.write("PUT", "/raw/s/long?ttl=500", "v")
+            let version = try node.write("PUT", "/raw/s/short?ttl=1", "v")
+            try poll(for: "the expiry") { try get(node, "/raw/s/short").status == 404 ? () : nil }
+            let items = try get(node, "/kv/range?prefix=s/&at=\(version)").json["items"] as? [[String: Any]]
+            let left = try #require(items).map { $0["expires_in"] as? Int ?? -1 }
+            #expect(left.count == 2 && 1..<500 ~= left[0] && left[1] == 0, "\(left)")
+            #expect(try get(node, "/kv/\(base64("s/short"))?at=\(version)").json["expires_in"] as? Int == 0)
+        }
+    }
+
+    @Test(arguments: [
+        "/raw/a/k?at=", "/raw/a/?at=", "/kv/range?prefix=a/&at=", "/history?prefix=a/&at=",
+        "/history?key=a/k&since=", "/history/diff?prefix=a/&since=",
+    ])
+    func timeWithAFractionIsRejectedOnlyIfTheKeysChangedInItsSecond(target: String) throws {
+        try withClockedNode { node, seconds in
+            try node.put("a/k", "first")
+            seconds.change { $0 += 1 }
+            try node.put("other", "")
+            seconds.change { $0 += 1 }
+            let changes = try ["good", "bad"].map { try node.put("a/k", $0) }
+            for time in ["2027-01-15T08:00:01.250Z", "2027-01-15T08:00:02.000Z", "@1800000003.5"] {
+                #expect(try get(node, target + time).status == 200, "\(time)")
+            }
+            for time in ["2027-01-15T08:00:02.250Z", "2027-01-15T09:00:02.000001%2B01", "@1800000002.5"] {
+                let response = try get(node, target + time)
+                let candidates = try #require(response.json["candidates"] as? [UInt64], "\(response.text)")
+                #expect(response.status == 400 && candidates.dropFirst() == changes[...])
+                #expect(try get(node, "/raw/a/k?at=\(candidates[0])").text == "first")
+            }
+        }
+    }
+
+    @Test func fractionIsRejectedForAChangeBeyondTheFirstPageOfHistory() throws {
+        try withClockedNode { node, seconds in
+            for batch in 0..<30 {
+                let keys = (0..<1_000).map { base64("a/\(batch)/\($0)") }
+                try node.write("POST", "/kv/batch", #"{"keys":\#(keys),"values":\#(keys.map { _ in "" })}"#)
+            }
+            seconds.change { $0 += 1 }
+            try node.put("a/z", "")
+            #expect(try get(node, "/kv/range?prefix=a/&limit=1&at=@1800000001.5").status == 400)
+            #expect(try get(node, "/kv/range?start=a/&end=a/y&limit=1&at=@1800000001.5").status == 200)
+        }
+    }
+
+    @Test(arguments: ["T09:00:01%2B01", "%2009:00:01%20%2B0100", "%2007:00:01%20-01:00"])
+    func zoneMayFollowASpaceOrLackItsMinutes(time: String) throws {
+        try withClockedNode { node, seconds in
+            for value in ["first", "second"] {
+                try node.put("k", value)
+                seconds.change { $0 += 1 }
+            }
+            #expect(try get(node, "/raw/k?at=2027-01-15" + time).text == "first")
+        }
+    }
+
+    @Test func readAtATimeExcludesWritesInThatSecond() throws {
+        try withClockedNode { node, seconds in
             for value in ["first", "second"] {
                 try node.put("k", value)
                 seconds.change { $0 += 10 }
             }
-            let values = try ["08:00:01Z", "08:00:10Z", "09:00:10.9%2B01:00", "08:00:11Z"].map {
+            let values = try ["08:00:01Z", "08:00:10Z", "09:00:10.000%2B01:00", "08:00:11Z"].map {
                 try get(node, "/raw/k?at=2027-01-15T\($0)").text
             }
             #expect(values == ["first", "first", "first", "second"])

@@ -15,6 +15,8 @@ struct EtcdHeader {
         self.init(ServingNode(status, applied: revision))
     }
 
+    var level: Level { node.level }
+
     /// Writes the `header` field of a message.
     func write(to json: inout JSONWriter) {
         json.object("header") { json in
@@ -42,15 +44,15 @@ extension JSONWriter {
     }
 
     /// Writes a list of etcd's `KeyValue`.
-    mutating func protoField(_ name: StaticString, keyValues items: [RangePage.Item]) {
+    mutating func protoField(_ name: StaticString, keyValues items: [RangePage.Item], _ level: Level) {
         guard !items.isEmpty else { return }
-        array(name, items) { json, item in json.writeKeyValue(item) }
+        array(name, items) { json, item in json.writeKeyValue(item, level) }
     }
 
     /// Writes etcd's `KeyValue`.
-    mutating func writeKeyValue(_ item: RangePage.Item) {
+    mutating func writeKeyValue(_ item: RangePage.Item, _ level: Level) {
         let hasValue = !item.value.isEmpty
-        beginKeyValue(item.key.span, version: item.version, item.metadata, hasValue: hasValue)
+        beginKeyValue(item.key.span, version: item.version, item.metadata, level, hasValue: hasValue)
         if hasValue { appendBase64(item.value.span) }
         endKeyValue(hasValue: hasValue)
     }
@@ -58,12 +60,14 @@ extension JSONWriter {
     /// Writes a `KeyValue` up to the Base64 of its value, which the caller appends before ``endKeyValue(hasValue:)``.
     ///
     /// - Parameter metadata: nil for a deleted key.
-    mutating func beginKeyValue(_ key: Span<UInt8>, version: LogIndex, _ metadata: KeyMetadata?, hasValue: Bool) {
+    mutating func beginKeyValue(
+        _ key: Span<UInt8>, version: LogIndex, _ metadata: KeyMetadata?, _ level: Level, hasValue: Bool
+    ) {
         beginObject()
         field("key", base64: key)
         if let metadata { protoField("create_revision", metadata.created) }
         protoField("mod_revision", version)
-        if let metadata { protoField("version", metadata.writes) }
+        if let metadata { protoField("version", metadata.etcdVersion(at: level)) }
         if case .withLease(let etcdID) = metadata?.expiration { field("lease", quoted: Int64(bitPattern: etcdID)) }
         if hasValue { beginString("value") }
     }
@@ -72,4 +76,9 @@ extension JSONWriter {
         if hasValue { endString() }
         endObject()
     }
+}
+
+extension KeyMetadata {
+    /// The number that a comparison of etcd's `version` tests at this level.
+    func etcdVersion(at level: Level) -> UInt64 { level >= .safeDefaults ? etcdVersion : writes }
 }

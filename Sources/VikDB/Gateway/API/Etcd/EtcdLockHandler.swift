@@ -43,7 +43,8 @@ struct EtcdLockHandler: RequestHandler {
         let writes = [key, keys.ownershipKey(UInt64(bitPattern: lease))]
         allBranches = (
             Transaction(then: writes.map { .put(key: $0, value: []) }),
-            TransactionReads(then: [.init(key: key, place: 0)], maxBytes: 0)
+            TransactionReads(
+                then: [.init(key: key, place: 0), .init(keys.ownershipKeys, isKeysOnly: true, place: 0)], maxBytes: 0)
         )
         guard lease == 0 else { return EtcdLockWaiter(keys, etcdID: UInt64(bitPattern: lease), ticket).inspect() }
         let grant = LeaseCommand.grant(ttl: Self.defaultTTL)

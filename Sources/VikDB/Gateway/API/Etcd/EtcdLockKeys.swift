@@ -26,6 +26,17 @@ struct EtcdLockKeys {
 
     func ownershipKey(_ etcdID: UInt64) -> [UInt8] { name + "/\(String(Int64(bitPattern: etcdID), radix: 16))".utf8 }
 
+    /// A range with all ownership keys: after the slash, they begin with a minus sign or a hexadecimal digit.
+    var ownershipKeys: KeyRange { KeyRange(start: name + "/-".utf8, end: name + "/g".utf8) }
+
+    /// Whether a key of that range is named after its own lease. Clients that lock by etcd's recipe store only such a
+    /// key, and hold the lock once no older one is left.
+    func isOwnershipKey(_ item: RangePage.Item) -> Bool {
+        guard case .withLease(let etcdID) = item.metadata.expiration else { return false }
+        let digits = String(decoding: item.key.dropFirst(name.count + 1), as: UTF8.self)
+        return Int64(digits, radix: 16) == Int64(bitPattern: etcdID)
+    }
+
     /// etcd's clients keep a lease for many locks, so a ticket's number is the last one's plus one, not the lease's id.
     func ticket(after last: [UInt8]?, lease: LeaseID) -> [UInt8] {
         let digits = last?.dropFirst(queuePrefix.count).prefix(Self.ticketDigits) ?? []

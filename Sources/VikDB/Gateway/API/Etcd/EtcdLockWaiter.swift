@@ -4,13 +4,14 @@ import VikService
 import VikWire
 
 /// One request's wait for a lock. It follows the steps of docs/lock-protocol.md: it stores a ticket, watches only
-/// the ticket before its own, and evicts waiters that leave a free lock untaken. Bound to its connection's loop.
+/// the ticket before its own, and evicts waiters that leave a free lock untaken. Once it has taken the lock, it waits
+/// for earlier clients of etcd's recipe. Bound to its connection's loop.
 final class EtcdLockWaiter {
     /// Shared with the request's handler, which removes what nobody needs when the request ends.
     final class Ticket {
         /// Nil while the waiter is not in the queue.
         var key: [UInt8]?
-        /// Gives back the lock that this request has just taken, unless a retry has confirmed it since.
+        /// Gives back the lock if the request ends without its client learning of it, unless a retry may hold it.
         var undo: [Transaction] = []
     }
 
@@ -26,6 +27,8 @@ final class EtcdLockWaiter {
     private let own: Ticket
     /// Whether the keys of the holder and with the lock's name existed when they were last read.
     private var exists: (holder: Bool, name: Bool) = (false, false)
+    /// When the ownership key was created, as it was last read; 0 if it was missing.
+    private var ownershipCreated: LogIndex = 0
     /// The first ticket while the lock is free, and since which tick that has been so.
     private var stall: (ticket: [UInt8], version: LogIndex, since: GatewayInstant)?
     /// How many tickets the next eviction removes. It doubles while the lock stays free.
@@ -49,11 +52,10 @@ final class EtcdLockWaiter {
             // The results are in the order of `wanted`: holder, name, ownership key, and any ticket.
             let results = read.value.reads
             guard results.count == wanted.count, case .value(let holder) = results[0],
-                case .value(let named) = results[1]
+                case .value(let named) = results[1], case .value(let ownership) = results[2]
             else { throw .unexpectedResult }
-            if let holder, holder.bytes == ownershipKey {
-                return confirm(holder.version, restoresKey: results[2] == .value(nil), context)
-            }
+            ownershipCreated = ownership?.created ?? 0
+            if let holder, holder.bytes == ownershipKey { return confirm(holder.version, context) }
             exists.holder = holder != nil
             exists.name = named != nil
             // A key with the lock's name that expires belongs to a native holder. A permanent one is only data.
@@ -140,7 +142,8 @@ final class EtcdLockWaiter {
         }
         let reads = TransactionReads(
             then: [.init(key: keys.name, place: 0)], maxBytes: WireLimits.maxTransactionReadBytes)
-        let proposal = Proposal(Transaction(conditions: lockIsFree, then: operations), reads: exists.name ? reads : nil)
+        let transaction = Transaction(conditions: lockIsFree + [isSameOwnershipKey], then: operations)
+        let proposal = Proposal(transaction, reads: exists.name ? reads : nil)
         return .write(context.forwarding(proposal)) { [self] written, context throws(HTTPFailure) in
             let result = try written.transaction()
             guard result.decision.outcome == .then else { return inspect() }
@@ -155,7 +158,7 @@ final class EtcdLockWaiter {
                 // Data may replace the placeholder first.
                 if !exists.name { own.undo.append(release([keys.holder], at: written.version)) }
             }
-            return try respond(at: written.version, context)
+            return enterRecipeQueue(at: written.version, hasTaken: true)
         }
     }
 
@@ -172,20 +175,20 @@ final class EtcdLockWaiter {
 
     /// For a lease that holds the lock already. Writing checks that the token may use the lease, restores the ownership
     /// key, and keeps an earlier request from giving the lock back.
-    private func confirm(_ version: LogIndex, restoresKey: Bool, _ context: RequestContext) -> RequestStep {
+    private func confirm(_ version: LogIndex, _ context: RequestContext) -> RequestStep {
+        // The first step of an unlock may have deleted the ownership key since it was read.
         var transaction = Transaction(
-            conditions: [.init(key: keys.holder, .number(.version, .equal, [version.rawValue]))],
+            conditions: [.init(key: keys.holder, .number(.version, .equal, [version.rawValue])), isSameOwnershipKey],
             then: [.put(key: keys.holder, value: ownershipKey, .leased(lease))])
-        if restoresKey {
-            transaction.then.append(.put(key: ownershipKey, value: [], .leased(lease)))
-        } else {
-            // The first step of an unlock may have deleted it since it was read.
-            transaction.conditions.append(.init(key: ownershipKey, .number(.version, .notEqual, [0])))
-        }
-        return .write(context.forwarding(Proposal(transaction))) { [self] written, context throws(HTTPFailure) in
+        if ownershipCreated == 0 { transaction.then.append(.put(key: ownershipKey, value: [], .leased(lease))) }
+        return .write(context.forwarding(Proposal(transaction))) { [self] written, _ throws(HTTPFailure) in
             guard try written.transaction().decision.outcome == .then else { return inspect() }
-            return try respond(at: written.version, context)
+            return enterRecipeQueue(at: written.version, hasTaken: false)
         }
+    }
+
+    private var isSameOwnershipKey: Transaction.Condition {
+        .init(key: ownershipKey, .number(.created, .equal, [ownershipCreated.rawValue]))
     }
 
     /// Nil if the first waiter still has time to take the lock.
@@ -204,15 +207,21 @@ final class EtcdLockWaiter {
     }
 
     private func wait(for awaited: [UInt8], since index: LogIndex, atMost limit: GatewayDuration) -> RequestStep {
-        var request = WatchRequest()
         // It watches its own ticket too, which is deleted if its lease expires or it is evicted.
-        request.filter = WatchFilter(keys: [awaited, ticket].compactMap(\.self))
+        .watch(changes(to: [awaited, ticket].compactMap(\.self), since: index, atMost: limit), head: nil) {
+            [self] _, _ in inspect()
+        }
+    }
+
+    private func changes(to awaited: [[UInt8]], since index: LogIndex, atMost limit: GatewayDuration) -> WatchRequest {
+        var request = WatchRequest()
+        request.filter = WatchFilter(keys: awaited)
         request.isKeysOnly = true
         request.format = .elements
         request.since = index
         request.wait = limit
         request.isHint = true
-        return .watch(request, head: nil) { [self] _, _ in inspect() }
+        return request
     }
 
     /// The conditions that nobody holds the lock. For the key with the lock's name they test only whether it exists,
@@ -235,5 +244,66 @@ final class EtcdLockWaiter {
     private func respond(at version: LogIndex, _ context: RequestContext) throws(HTTPFailure) -> RequestStep {
         let ownershipKey = ownershipKey
         return .respond(try .etcd(at: version, context) { $0.field("key", base64: ownershipKey.span) })
+    }
+}
+
+// MARK: - etcd's recipe
+
+/// Clients of the recipe know only the ownership keys, and take turns in the order in which those were created. Taking
+/// the lock has stored one, so later clients wait for this one, which must wait for the earlier ones.
+extension EtcdLockWaiter {
+    private static let keysPerPage: Int = 1_000
+
+    /// - Parameters:
+    ///   - version: the write that has stored or confirmed the lock's keys.
+    ///   - hasTaken: whether this request has stored them, and so can give them back already.
+    private func enterRecipeQueue(at version: LogIndex, hasTaken: Bool) -> RequestStep {
+        if ownershipCreated == 0 { ownershipCreated = version }
+        return awaitTurn(since: version, hasTaken: hasTaken, hasWaited: false)
+    }
+
+    private func awaitTurn(since index: LogIndex, hasTaken: Bool, hasWaited: Bool) -> RequestStep {
+        findPredecessor(in: keys.ownershipKeys, since: index) { [self] predecessor, _ in
+            // This read comes last, because another request of this lease may give the lock back until then.
+            .read(.get(ownershipKey), .stale) { [self] read, context throws(HTTPFailure) in
+                guard read.value?.created == ownershipCreated else { return inspect() }
+                guard let predecessor else { return try respond(at: hasWaited ? read.index : index, context) }
+                if !hasTaken { own.undo = releases(while: predecessor) }
+                let awaited = [predecessor.key, ownershipKey]
+                return .watch(changes(to: awaited, since: index, atMost: .seconds(Self.maxLookAhead)), head: nil) {
+                    [self] _, _ in awaitTurn(since: read.index, hasTaken: hasTaken, hasWaited: true)
+                }
+            }
+        }
+    }
+
+    /// Finds the newest ownership key that is older than this lease's own.
+    private func findPredecessor(
+        in range: KeyRange, since index: LogIndex, newest: RangePage.Item? = nil,
+        then: @escaping RequestStep.Continuation<RangePage.Item?>
+    ) -> RequestStep {
+        let query = RangeQuery(
+            start: range.start, end: range.end, limit: Self.keysPerPage, maxBytes: .max, content: .keys)
+        return .read(.page(query), ReadOptions(.stale, minIndex: index)) { [self] read, context throws(HTTPFailure) in
+            let older = read.value.items.filter {
+                $0.metadata.created < ownershipCreated && $0.metadata.expiration?.lease != lease
+                    && keys.isOwnershipKey($0)
+            }
+            let found = ([newest].compactMap(\.self) + older).max { $0.metadata.created < $1.metadata.created }
+            guard let next = read.value.next else { return try then(found, context) }
+            return findPredecessor(in: KeyRange(start: next, end: range.end), since: index, newest: found, then: then)
+        }
+    }
+
+    /// Gives back the lock as long as `predecessor` exists. Until then, no request of this lease was granted it.
+    private func releases(while predecessor: RangePage.Item) -> [Transaction] {
+        let created: UInt64 = predecessor.metadata.created.rawValue
+        let isWaiting = Transaction.Condition(key: predecessor.key, .number(.created, .equal, [created]))
+        // The lock's name may belong to data.
+        return [[keys.holder, keys.name], [keys.holder]].map { taken in
+            Transaction(
+                conditions: [isWaiting] + taken.map { .init(key: $0, .value(.equal, ownershipKey)) },
+                then: (taken + [ownershipKey]).map { .delete(key: $0) })
+        }
     }
 }

@@ -11,10 +11,7 @@ struct EtcdRangeHandler: RequestHandler {
         let isCurrent = status.appliedIndex >= max(status.forwardedIndex, request.index ?? 0)
         let options: ReadOptions = request.isSerializable && isCurrent ? .stale : .linearizable
         // Without history the current state is read, and `check(readAt:)` rejects any other revision.
-        var past: EtcdRevision?
-        if let index = request.index, status.level >= .history {
-            past = EtcdRevision(index, of: request.keys.range, context)
-        }
+        let past: EtcdRevision? = status.level >= .history ? request.index.map(EtcdRevision.init) : nil
         if request.keys.isSingle {
             return .read(past?.get(request.keys.key) ?? .get(request.keys.key), options) {
                 read, context throws(HTTPFailure) in
@@ -44,7 +41,7 @@ struct EtcdRangeHandler: RequestHandler {
         try request.check(readAt: index)
         let revision = request.headerRevision(index, context)
         let response = try Response.etcd(at: revision, context, bodyCapacity: all.etcdResponseBytes) { json in
-            json.writeRange(request, all)
+            json.writeRange(request, all, context.level)
         }
         return .respond(response)
     }
@@ -52,20 +49,11 @@ struct EtcdRangeHandler: RequestHandler {
 
 /// An earlier state that one of etcd's clients asks for.
 private struct EtcdRevision {
-    private let point: HistoryPoint
-    private let reach: HistoryQuery.Reach
+    let index: LogIndex
 
-    /// A token without the right to history may still read as far back as it could watch.
-    init(_ index: LogIndex, of keys: KeyRange, _ context: RequestContext) {
-        point = .index(index)
-        let isAllowed = context.identity.token?.rights.historical.covers(keys) == true
-        let isEnforced = context.host.authenticator.policy.mode == .enforce
-        reach = isEnforced && !isAllowed ? .recent : .uncompacted
-    }
-
-    func get(_ key: [UInt8]) -> TypedQuery<StoredValue?> { .get(key, at: point, reach: reach) }
+    func get(_ key: [UInt8]) -> TypedQuery<StoredValue?> { .get(key, at: .index(index), origin: .etcd) }
     func page(_ range: RangeQuery, pin: Pin? = nil) -> TypedQuery<RangePage> {
-        .page(range, at: point, reach: reach, pin: pin)
+        .page(range, at: .index(index), origin: .etcd, pin: pin)
     }
 }
 
@@ -129,9 +117,10 @@ private final class EtcdRangeScan {
         let page = read.value
         // Taking the body leaves one reference to its buffer, so appending does not copy it.
         var json = body.take() ?? beginBody(read, context)
+        let level: Level = context.level
         for item in page.items {
             if returned == 0 { json.beginArray("kvs") }
-            json.writeKeyValue(item)
+            json.writeKeyValue(item, level)
             returned += 1
         }
         count += page.count
@@ -177,9 +166,9 @@ extension JSONWriter {
     /// The fields of a `RangeResponse`.
     ///
     /// - Parameter all: the whole range, in ascending order.
-    mutating func writeRange(_ request: EtcdRangeRequest, _ all: [RangePage.Item]) {
-        let (items, hasMore) = request.select(from: all)
-        protoField("kvs", keyValues: items)
+    mutating func writeRange(_ request: EtcdRangeRequest, _ all: [RangePage.Item], _ level: Level) {
+        let (items, hasMore) = request.select(from: all, level)
+        protoField("kvs", keyValues: items, level)
         protoField("more", hasMore)
         protoField("count", all.count)
     }

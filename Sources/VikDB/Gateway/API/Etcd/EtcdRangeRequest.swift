@@ -115,19 +115,19 @@ struct EtcdRangeRequest {
     /// Filters, sorts and limits all items of the range, which must be in ascending order.
     ///
     /// - Returns: the items, and whether the limit has left some out.
-    func select(from all: [RangePage.Item]) -> (items: [RangePage.Item], hasMore: Bool) {
+    func select(from all: [RangePage.Item], _ level: Level) -> (items: [RangePage.Item], hasMore: Bool) {
         guard !isCountOnly else { return ([], false) }
         let items = all.filter { modified.contains($0.version) && created.contains($0.metadata.created) }
-            .sorted { isDescending ? precedes($1, $0) : precedes($0, $1) }
+            .sorted { isDescending ? precedes($1, $0, level) : precedes($0, $1, level) }
         var selected = Array(items.prefix(limit))
         if isKeysOnly { for position in selected.indices { selected[position].value = [] } }
         return (selected, items.count > limit)
     }
 
-    private func precedes(_ left: RangePage.Item, _ right: RangePage.Item) -> Bool {
+    private func precedes(_ left: RangePage.Item, _ right: RangePage.Item, _ level: Level) -> Bool {
         switch sortTarget {
         case .key: left.key.precedes(right.key)
-        case .version: left.metadata.writes < right.metadata.writes
+        case .version: left.metadata.etcdVersion(at: level) < right.metadata.etcdVersion(at: level)
         case .create: left.metadata.created < right.metadata.created
         case .mod: left.version < right.version
         case .value: left.value.precedes(right.value)

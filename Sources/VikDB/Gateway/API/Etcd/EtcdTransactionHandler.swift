@@ -19,7 +19,7 @@ struct EtcdTransactionHandler: RequestHandler {
     }
 
     mutating func serve(_ body: ByteBuffer, _ context: RequestContext) throws(HTTPFailure) -> RequestStep {
-        var parser = EtcdTransactionParser(context.limits)
+        var parser = EtcdTransactionParser(context.limits, context.level)
         let request = try ProtoJSONReader.read(body) { [route] reader throws(HTTPFailure) in
             switch route {
             case .put: EtcdTransactionRequest(success: [try parser.put(&reader)])
@@ -159,7 +159,7 @@ private struct EtcdTransactionRun {
             return try next.attempt(context)
         }
         let response = try Response.etcd(at: revision, context) { json throws(HTTPFailure) in
-            try plan.write(decision, reads, at: revision, isBare: isBare, to: &json)
+            try plan.write(decision, reads, at: revision, context.level, isBare: isBare, to: &json)
         }
         return .respond(response) { .etcdFailed(.etcdValuesOmitted) }
     }

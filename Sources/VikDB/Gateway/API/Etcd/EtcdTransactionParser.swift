@@ -7,13 +7,15 @@ struct EtcdTransactionParser {
     private static let maxReadRanges = 16
 
     private let limits: GatewayLimits
+    private let level: Level
     private var items = 0
     private var dataBytes = 0
     private var deletedRanges = 0
     /// The ranges of several keys that are read or compared.
     private(set) var readRanges = 0
 
-    init(_ limits: GatewayLimits) {
+    init(_ limits: GatewayLimits, _ level: Level) {
+        self.level = level
         self.limits = limits
     }
 
@@ -155,7 +157,10 @@ struct EtcdTransactionParser {
         let comparison = result.comparison
         let operand = numbers[target] ?? 0
         switch target {
-        case .version: return .init(keys: keys, test: .native(Self.test(.writes, comparison, operand)))
+        case .version:
+            // Both numbers are 0 only for a missing key, and a condition on `writes` needs no clock entry before it.
+            let number: Transaction.Number = level >= .safeDefaults && operand > 0 ? .etcdVersion : .writes
+            return .init(keys: keys, test: .native(Self.test(number, comparison, operand)))
         case .create: return .init(keys: keys, test: .native(Self.test(.created, comparison, operand)))
         case .mod: return .init(keys: keys, test: .native(Self.test(.version, comparison, operand)))
         case .value: return .init(keys: keys, test: .native(.value(comparison, value)))

@@ -210,6 +210,7 @@ struct EtcdTransactionPlan {
         var reads: ArraySlice<TransactionReadResult>
         var deletions: ArraySlice<Decision.Deletion>
         let revision: LogIndex
+        let level: Level
 
         mutating func read(_ key: [UInt8]) throws(HTTPFailure) -> [RangePage.Item] {
             guard let items = reads.popFirst()?.items(at: key) else { throw .etcdValuesOmitted }
@@ -221,10 +222,10 @@ struct EtcdTransactionPlan {
     ///
     /// - Parameter isBare: whether the request was one put or delete, rather than a transaction.
     func write(
-        _ decision: Decision, _ reads: [TransactionReadResult], at revision: LogIndex, isBare: Bool,
+        _ decision: Decision, _ reads: [TransactionReadResult], at revision: LogIndex, _ level: Level, isBare: Bool,
         to json: inout JSONWriter
     ) throws(HTTPFailure) {
-        var results = Results(reads: reads[...], deletions: decision.deletions[...], revision: revision)
+        var results = Results(reads: reads[...], deletions: decision.deletions[...], revision: revision, level: level)
         let branch = decision.outcome == .then ? then : otherwise
         let item = isBare ? branch.items[0] : .transaction(succeeded: branch.succeeded, branch.items)
         try Self.writeFields(of: item, &results, to: &json)
@@ -234,14 +235,14 @@ struct EtcdTransactionPlan {
         of item: Item, _ results: inout Results, to json: inout JSONWriter
     ) throws(HTTPFailure) {
         switch item {
-        case .range(let request): json.writeRange(request, try results.read(request.keys.key))
+        case .range(let request): json.writeRange(request, try results.read(request.keys.key), results.level)
         case .put(let key):
             guard let key, let previous = try results.read(key).first else { return }
             json.name("prev_kv")
-            json.writeKeyValue(previous)
+            json.writeKeyValue(previous, results.level)
         case .delete(let keys):
             if let deletion = results.deletions.popFirst() { json.protoField("deleted", deletion.count) }
-            if let keys { json.protoField("prev_kvs", keyValues: try results.read(keys.key)) }
+            if let keys { json.protoField("prev_kvs", keyValues: try results.read(keys.key), results.level) }
         case .transaction(let succeeded, let items):
             json.protoField("succeeded", succeeded)
             guard !items.isEmpty else { return }

@@ -157,7 +157,8 @@ struct EtcdWatchEncoder: ChangeEncoder {
         // A put is the default type, so it is omitted.
         if change.value == nil { json.field("type", "DELETE") }
         json.name("kv")
-        json.beginKeyValue(change.key.readableBytesUInt8Span, version: id, change.metadata, hasValue: change.hasBytes)
+        json.beginKeyValue(
+            change.key.readableBytesUInt8Span, version: id, change.metadata, node.level, hasValue: change.hasBytes)
     }
 
     mutating func value(_ piece: Span<UInt8>) { json.appendBase64(piece) }
@@ -166,7 +167,7 @@ struct EtcdWatchEncoder: ChangeEncoder {
         json.endKeyValue(hasValue: change.hasBytes)
         json.name("prev_kv")
         json.beginKeyValue(
-            change.key.readableBytesUInt8Span, version: previous.version, previous.metadata,
+            change.key.readableBytesUInt8Span, version: previous.version, previous.metadata, node.level,
             hasValue: !previous.bytes.isEmpty)
     }
 

@@ -27,7 +27,7 @@ struct EtcdWatchHandler: RequestHandler {
         options.cancel(compactedBefore: context.host.service.cutoffs.compacted)
         var request = WatchRequest()
         request.filter = WatchFilter(options.watches.map(\.range))
-        request.dialect = EtcdWatchStream(options)
+        request.dialect = EtcdWatchStream(options, needsMajority: context.requiresLeader)
         var head = Response(.ok, bodyCapacity: 0)
         // etcd labels its stream as plain JSON.
         head.content = .changes(.elements)

@@ -4,8 +4,11 @@ import VikWire
 /// The stream of `/v3/watch`, which all the watches of a request share.
 struct EtcdWatchStream: WatchDialect {
     private var options: EtcdWatchOptions
+    /// Some of etcd's clients never notice that a stream has ended, so it waits unless they have asked otherwise.
+    let needsMajority: Bool
 
-    init(_ options: EtcdWatchOptions) {
+    init(_ options: EtcdWatchOptions, needsMajority: Bool) {
+        self.needsMajority = needsMajority
         self.options = options
     }
 

@@ -25,7 +25,12 @@ final class FolderHandler: RequestHandler {
     var subject: AuditRecord.Subject? { .range(KeyRange(prefix: prefix)) }
 
     func serve(_ body: ByteBuffer, _ context: RequestContext) throws(HTTPFailure) -> RequestStep {
-        read(at == nil ? context.readOptions(parameters) : try context.readOptions(parameters, at: at))
+        guard at != nil else { return read(context.readOptions(parameters)) }
+        return try .resolvingFraction(of: at, for: KeyRange(prefix: prefix), parameters, context) {
+            [self] point, context throws(HTTPFailure) in
+            at = point
+            return read(try context.readOptions(parameters, at: point))
+        }
     }
 
     private func read(_ options: ReadOptions) -> RequestStep {

@@ -7,8 +7,22 @@ struct HistoryHandler: RequestHandler {
     let request: HistoryRequest
 
     func serve(_ body: ByteBuffer, _ context: RequestContext) throws(HTTPFailure) -> RequestStep {
-        let options = try context.readOptions(request.parameters, at: request.at, request.query.since)
-        return .read(.versions(request.query, at: request.at), options) { [request] read, context in
+        let keys: KeyRange = request.query.keys
+        return try .resolvingFraction(of: request.query.since, for: keys, request.parameters, context) {
+            since, context throws(HTTPFailure) in
+            try .resolvingFraction(of: request.at, for: keys, request.parameters, context) {
+                last, context throws(HTTPFailure) in try read(since: since, at: last, context)
+            }
+        }
+    }
+
+    private func read(since: HistoryPoint?, at last: HistoryPoint?, _ context: RequestContext) throws(HTTPFailure)
+        -> RequestStep
+    {
+        var query: VersionQuery = request.query
+        query.since = since
+        let options = try context.readOptions(request.parameters, at: last, since)
+        return .read(.versions(query, at: last), options) { [request] read, context in
             .respond(.versions(read.value, of: request, index: read.index, level: context.host.status.level))
         }
     }

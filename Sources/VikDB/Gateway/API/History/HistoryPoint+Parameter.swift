@@ -7,8 +7,8 @@ extension HistoryPoint {
         let digits = String(decoding: text, as: UTF8.self)
         if let index = LogIndex(digits), String(index) == digits, index <= WireLimits.maxIndex {
             self = .index(index)
-        } else if let time = UnixTime(text: text) {
-            self = .time(time)
+        } else if let time = HistoryPoint(time: text) {
+            self = time
         } else {
             throw .malformed(
                 "\"\(name)\" is not a point in history, expected a \"version\" or \"index\" from a response, or a time "

@@ -46,10 +46,12 @@ struct HistoryRequest {
         try setKeys(try keys.decoded())
         if isDiff, query.since == nil { throw .malformed("\"since\" is missing, expected the point to compare with") }
         let isReversed =
-            switch (query.since, at) {
-            case (.index(let since)?, .index(let last)?): since > last
-            case (.time(let since)?, .time(let last)?): since > last
-            default: false
+            if case (.index(let since)?, .index(let last)?) = (query.since, at) {
+                since > last
+            } else if let since = query.since?.second, let last = at?.second {
+                since > last
+            } else {
+                false
             }
         if isReversed { throw .malformed("\"since\" is later than \"at\"") }
     }

@@ -62,12 +62,16 @@ struct PutHandler: RequestHandler {
 /// `DELETE /kv/:key` and `DELETE /raw/:key`.
 struct DeleteHandler: RequestHandler {
     let key: [UInt8]
+    let isRaw: Bool
 
     var subject: AuditRecord.Subject? { .key(key) }
 
     func serve(_ body: ByteBuffer, _ context: RequestContext) throws(HTTPFailure) -> RequestStep {
-        .write(try context.proposal(Command.delete(key: key), to: key)) { written, context throws(HTTPFailure) in
-            .respond(.deleteDone(version: try context.preconditions.version(of: written)))
+        .write(try context.proposal(Command.delete(key: key), to: key)) {
+            [isRaw] written, context throws(HTTPFailure) in
+            let version = try context.preconditions.version(of: written)
+            return .respond(
+                .deleteDone(version: version, hint: isRaw ? nil : RequestTarget.hint(on: context.origin.target)))
         }
     }
 }
@@ -104,8 +108,14 @@ final class GetHandler: RequestHandler {
     var subject: AuditRecord.Subject? { .key(key) }
 
     func serve(_ body: ByteBuffer, _ context: RequestContext) throws(HTTPFailure) -> RequestStep {
-        if let at { return .read(.get(key, at: at), try context.readOptions(parameters, at: at), then: respond) }
-        return .read(.get(key), context.readOptions(parameters), then: respond)
+        guard at != nil else { return try read(at: nil, context) }
+        return try .resolvingFraction(
+            of: at, for: KeyRange(start: key, end: key + [0]), parameters, context, then: read)
+    }
+
+    private func read(at point: HistoryPoint?, _ context: RequestContext) throws(HTTPFailure) -> RequestStep {
+        guard let point else { return .read(.get(key), context.readOptions(parameters), then: respond) }
+        return .read(.get(key, at: point), try context.readOptions(parameters, at: point), then: respond)
     }
 
     /// Reads the key again once it has been written after `index`, or the wait has timed out.

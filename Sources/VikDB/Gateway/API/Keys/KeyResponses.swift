@@ -15,10 +15,11 @@ extension Response {
         return response
     }
 
-    static func deleteDone(version: LogIndex) -> Response {
+    static func deleteDone(version: LogIndex, hint: String? = nil) -> Response {
         .success { json in
             json.field("message", "key deleted successfully")
             json.field("version", version)
+            json.field("hint", ifPresent: hint)
         }
     }
 

@@ -25,17 +25,67 @@ struct RangeHandler: RequestHandler {
 
     mutating func serve(_ body: ByteBuffer, _ context: RequestContext) throws(HTTPFailure) -> RequestStep {
         if isInBody { range = try RequestBody.range(body, context.limits, range.parameters) }
-        // Reading a pinned state does not need a majority.
-        var options = range.pin == nil ? context.readOptions(range.parameters) : .stale
-        if let at = range.at {
-            guard range.pin == nil else { throw .malformed("\"at\" and \"pin\" name two states, expected one of them") }
-            options = try context.readOptions(range.parameters, at: at)
+        guard range.at == nil || range.pin == nil else {
+            throw .malformed("\"at\" and \"pin\" name two states, expected one of them")
         }
-        return .read(range.query(context.limits), options) { [range] read, context in
+        guard range.pages == nil || !range.hasFixedState else {
+            throw .malformed("\"at\" and \"snapshot\" choose the state of all pages, expected no \"pages\" with them")
+        }
+        if case .version(let index) = range.pages {
+            let options = try context.readOptions(range.parameters, at: .index(index))
+            // A node that keeps no history has only the latest state.
+            if context.host.service.status.history == nil { range.pages = .latest }
+            return Self.read(range, options, context)
+        }
+        guard range.at != nil else {
+            // Reading a pinned state does not need a majority.
+            return Self.read(range, range.pin == nil ? context.readOptions(range.parameters) : .stale, context)
+        }
+        let keys = KeyRange(start: range.start, end: range.end)
+        return try .resolvingFraction(of: range.at, for: keys, range.parameters, context) {
+            [range] point, context throws(HTTPFailure) in
             var range = range
-            if range.at != nil { range.at = .index(read.index) }
-            range.pin = read.value.pin.map { PinHandle(member: context.host.service.status.memberID, id: $0) }
+            range.at = point
+            return Self.read(range, try context.readOptions(range.parameters, at: point), context)
+        }
+    }
+
+    private static func read(_ range: RangeRequest, _ options: ReadOptions, _ context: RequestContext) -> RequestStep {
+        .read(range.query(context.limits), options) { read, context in
+            var range = range
+            if read.value.next != nil { range.prepareNextPage(after: read, at: context.host.service.status) }
             return .respond(.page(read.value, of: range, index: read.index))
+        }
+    }
+
+    func failure(ofRead rejection: Rejection) -> HTTPFailure? {
+        guard case .version(let index) = range.pages, case .beforeHistory = rejection else { return nil }
+        var failure = HTTPFailure(
+            .gone,
+            "this scan shows the state at version \(index), which this node's history no longer has, or not for this "
+                + "access token; start again, or let each page show the latest state with pages=latest")
+        var rest: RangeRequest = range
+        rest.pages = .latest
+        var path = ByteBuffer()
+        rest.writeNextPath(range.isDescending ? range.end : range.start, into: &path)
+        failure.nextPath = String(buffer: path)
+        return failure
+    }
+}
+
+extension RangeRequest {
+    /// Whether the client has chosen one state for all pages.
+    fileprivate var hasFixedState: Bool { at != nil || isSnapshot || pin != nil }
+
+    /// Names the state that the page after `read` must show.
+    fileprivate mutating func prepareNextPage(after read: Served<RangePage>, at status: NodeStatus) {
+        if at != nil { at = .index(read.index) }
+        pin = read.value.pin.map { PinHandle(member: status.memberID, id: $0) }
+        if status.level < .safeDefaults {
+            // The next page may be read at another member, and older ones reject this parameter.
+            pages = nil
+        } else if pages == nil, !hasFixedState, status.history != nil {
+            pages = .version(read.index)
         }
     }
 }

@@ -3,6 +3,25 @@ import VikWire
 
 /// The range that a client requested, kept so that the response can link to the next page.
 package struct RangeRequest: Equatable {
+    /// Which state the pages show.
+    package enum Pages: Equatable {
+        /// Each shows the newest one.
+        case latest
+        /// The state of the first page, which later pages read from history.
+        case version(LogIndex)
+
+        /// - Throws: a 400 unless `text` is `latest` or a version.
+        init(_ text: [UInt8]) throws(HTTPFailure) {
+            if text.span.isEqual(to: "latest") {
+                self = .latest
+            } else if case .index(let index)? = try? HistoryPoint(text, named: "pages") {
+                self = .version(index)
+            } else {
+                throw .malformed("\"pages\" is unknown, expected \"latest\", or the \"index\" of the first page")
+            }
+        }
+    }
+
     package var start: [UInt8] = []
     /// Exclusive; empty: to the last key.
     package var end: [UInt8] = []
@@ -21,10 +40,10 @@ package struct RangeRequest: Equatable {
     var pin: PinHandle?
     /// The earlier state to read, which needs no pin.
     package var at: HistoryPoint?
+    /// Nil for a first page, whose state the others will show.
+    package var pages: Pages?
     /// For a delete: the client's `forward` parameter, carried over to the next request.
     var forwards: Bool?
-    /// For a delete: the client has confirmed that the range is unbounded.
-    package var isAll = false
 
     /// All keys.
     init() {}
@@ -32,7 +51,8 @@ package struct RangeRequest: Equatable {
     /// The parameters common to all range requests, then those specific to each method.
     private static let common = ["start", "end", "prefix", "limit", "encoding"]
     private static let ofGet =
-        ReadParameters.names + ["order", "keys_only", "count_only", "size", "snapshot", "pin", "separator", "at"]
+        ReadParameters.names
+        + ["order", "keys_only", "count_only", "size", "snapshot", "pin", "separator", "at", "pages"]
     private static let ofDelete = ["all", "forward"]
 
     /// Reads the query of `GET /kv/range` or `DELETE /kv/range`.
@@ -41,6 +61,7 @@ package struct RangeRequest: Equatable {
     package init(query: Span<UInt8>, deletes: Bool = false, _ limits: GatewayLimits) throws(HTTPFailure) {
         var parameters = QueryParameters(Self.common + (deletes ? Self.ofDelete : Self.ofGet))
         var keys = KeyParameters()
+        var isAll: Bool = false
         while let parameter = try parameters.next(in: query) {
             let value = parameter.value
             switch parameter.name {
@@ -61,11 +82,16 @@ package struct RangeRequest: Equatable {
             case "limit": limit = try Self.limit(parameter, limits)
             case "encoding": try keys.setEncoding(parameter)
             case "at": at = try HistoryPoint(parameter)
+            case "pages": pages = try Pages(value)
             default:
                 try self.parameters.note(parameter)
             }
         }
         let bounds = try keys.decoded()
+        if deletes {
+            try KeyRange.checkDeletion(
+                start: bounds["start"], end: bounds["end"], prefix: bounds["prefix"], isAll: isAll)
+        }
         try setBounds(
             start: bounds["start"], end: bounds["end"], prefix: bounds["prefix"], separator: bounds["separator"])
         if measuresSize, content != .count || folder != nil {
@@ -75,10 +101,9 @@ package struct RangeRequest: Equatable {
 
     /// Reads the query of `DELETE /kv/range`.
     ///
-    /// - Throws: the same errors, and a 400 for an unbounded range without `all=true`.
+    /// - Throws: the same errors, and a 413 if the limit is more than one request may delete.
     init(ofDeletion query: Span<UInt8>, _ limits: GatewayLimits) throws(HTTPFailure) {
         try self.init(query: query, deletes: true, limits)
-        try KeyRange(start: start, end: end).checkDeletion(isAll: isAll)
         guard deletionLimit <= WireLimits.maxOperationsPerCommand else {
             throw .tooLarge(
                 "\"limit\" asks for more keys than one request may delete",
@@ -128,6 +153,7 @@ package struct RangeRequest: Equatable {
         range.folder = folder
         range.measuresSize = measuresSize
         if let at { return .page(range, at: at) }
+        if case .version(let index) = pages { return .page(range, at: .index(index), origin: .scan) }
         if let pin { return .page(range, pin: .kept(pin.id)) }
         return .page(range, pin: isSnapshot ? .new : nil)
     }
@@ -169,6 +195,11 @@ package struct RangeRequest: Equatable {
             buffer.writeString("\(forwards)")
         }
         if case .index(let index) = at { buffer.writeString("&at=\(index)") }
+        switch pages {
+        case .latest: buffer.writeStaticString("&pages=latest")
+        case .version(let index): buffer.writeString("&pages=\(index)")
+        case nil: break
+        }
         if let pin {
             buffer.writeStaticString("&pin=")
             buffer.writeString(pin.text)
@@ -212,10 +243,25 @@ extension KeyRange {
         self.init(prefix: prefix)
     }
 
-    /// - Throws: a 400 if the range to delete is unbounded, unless `isAll` confirms that this is intended.
-    func checkDeletion(isAll: Bool, _ name: String = "the range") throws(HTTPFailure) {
-        guard start.isEmpty, end.isEmpty, !isAll else { return }
-        throw .malformed("\(name) has no bounds, so every key would be deleted: set bounds, or confirm with \"all\"")
+    /// Checks the bounds of a range to delete, so that a program's unset variable cannot widen it.
+    ///
+    /// - Parameter isAll: whether the client has confirmed that it means every key.
+    /// - Throws: a 400 for an empty start or end, for no bounds without `isAll`, and for bounds with it.
+    static func checkDeletion(
+        start: [UInt8]?, end: [UInt8]?, prefix: [UInt8]?, isAll: Bool, _ name: String = "the range"
+    ) throws(HTTPFailure) {
+        if prefix == nil, start?.isEmpty == true || end?.isEmpty == true {
+            let side: String = start?.isEmpty == true ? "start" : "end"
+            throw .malformed("\(name) has an empty \(side): give a key, or leave it out for a range without that bound")
+        }
+        let isBounded: Bool = [start, end, prefix].contains { $0?.isEmpty == false }
+        if isBounded, isAll {
+            throw .malformed("\(name) has a bound and \"all\", which means every key: leave out one of them")
+        }
+        guard isBounded || isAll else {
+            throw .malformed(
+                "\(name) has no bounds, so every key would be deleted: set bounds, or confirm with \"all\"")
+        }
     }
 }
 
@@ -250,7 +296,7 @@ extension RequestBody {
         case prefix, separator, limit, order
         case keysOnly = "keys_only"
         case countOnly = "count_only"
-        case snapshot, at
+        case snapshot, at, pages
     }
 
     /// Parses `{"start_key": "<base64>", "end_key": "<base64>", "limit": N}` and the other range fields, all of which
@@ -282,15 +328,8 @@ extension RequestBody {
                 range.isDescending = order == "desc"
             case .keysOnly: if try reader.readBoolean(bytes) { try range.show(.keys) }
             case .countOnly: if try reader.readBoolean(bytes) { try range.show(.count) }
-            case .at:
-                let text: [UInt8] =
-                    switch try reader.readScalar(bytes) {
-                    case .number(let index): Array(String(index).utf8)
-                    case .string(let literal):
-                        try reader.withText(of: literal, in: bytes) { Array(String(copying: $0).utf8) }
-                    default: []
-                    }
-                range.at = try HistoryPoint(text, named: "at")
+            case .at: range.at = try HistoryPoint(numberOrText(&reader, bytes), named: "at")
+            case .pages: range.pages = try RangeRequest.Pages(numberOrText(&reader, bytes))
             case .snapshot: range.isSnapshot = try reader.readBoolean(bytes)
             }
         }
@@ -298,5 +337,14 @@ extension RequestBody {
         try range.setBounds(
             start: bounds[.start], end: bounds[.end], prefix: bounds[.prefix], separator: bounds[.separator])
         return range
+    }
+
+    /// Empty for any other value.
+    private static func numberOrText(_ reader: inout JSONReader, _ bytes: Span<UInt8>) throws(HTTPFailure) -> [UInt8] {
+        switch try reader.readScalar(bytes) {
+        case .number(let index): Array(String(index).utf8)
+        case .string(let literal): try reader.withText(of: literal, in: bytes) { Array(String(copying: $0).utf8) }
+        default: []
+        }
     }
 }

@@ -276,7 +276,11 @@ private struct TransactionParser {
         // A program that has failed to compute one bound must not delete up to the first or the last key.
         let deletesBetweenBounds = fields.kind == "delete_range" && fields.prefix == nil
         if deletesBetweenBounds, let bound = [OperationField.start, .end].first(where: seen.isNull) {
-            throw .malformed("\(name).\(bound.rawValue) is null: give a key, or \"\" for a range without that bound")
+            throw .malformed("\(name).\(bound.rawValue) is null: give a key, or leave it out for an open range")
+        }
+        // JavaScript writes NaN as null.
+        if fields.kind == "increment", seen.isNull(.by) {
+            throw .malformed("\(name).by is null: give a whole number, or leave it out to add 1")
         }
         try add(fields, name, to: &side)
     }
@@ -291,7 +295,8 @@ private struct TransactionParser {
             }
             side.items.append(.deleteRange)
             let range = try KeyRange(start: fields.start, end: fields.end, prefix: fields.prefix, name)
-            try range.checkDeletion(isAll: fields.isAll, name)
+            try KeyRange.checkDeletion(
+                start: fields.start, end: fields.end, prefix: fields.prefix, isAll: fields.isAll, name)
             side.operations.append(.deleteRange(start: range.start, end: range.end, limit: nil))
             return
         }

@@ -37,7 +37,9 @@ extension ChangeFeed {
         checkAccessIfTokensChanged()
         if confirmation.hasTimedOut(at: now) {
             confirmation.restartTimeout(at: now)
-            for case let subscription? in subscriptions { enqueue(.end(subscription, .unavailable, nil)) }
+            for case let subscription? in subscriptions where subscription.watcher.needsMajority {
+                enqueue(.end(subscription, .unavailable, nil))
+            }
         }
         for slot in SlotTimers.staggered(subscriptions.count, every: Self.presenceInterval, at: now) {
             if let subscription = subscriptions[slot] { checkPresence(of: subscription) }

@@ -221,7 +221,7 @@ final class ChangeFeed {
     private func end(_ subscription: Subscription, _ reason: WatchEnd, _ failure: HTTPFailure? = nil) {
         guard !subscription.isOver else { return }
         wake(subscription)
-        subscription.watcher.node = node
+        subscription.watcher.update(node)
         // The pauses are scattered, so that the clients do not all arrive at another node at once.
         let choices = Self.maxReconnectPause - Self.minReconnectPause + 1
         let scatter = (subscription.slot + now.ticks) &* Self.reconnectStride
@@ -255,7 +255,7 @@ final class ChangeFeed {
         case .start(let subscription, let position):
             guard mayServe(subscription) else { return }
             subscription.hasStarted = true
-            subscription.watcher.node = node
+            subscription.watcher.update(node)
             perform(
                 subscription.watcher.start(at: position, inCluster: service.status.clusterFingerprint),
                 for: subscription)
@@ -266,7 +266,7 @@ final class ChangeFeed {
         case .progress(let subscription):
             guard subscription.isIdle || subscription.watcher.isPoll, mayServe(subscription) else { return }
             wake(subscription)
-            subscription.watcher.node = node
+            subscription.watcher.update(node)
             perform(subscription.watcher.reportProgress(), for: subscription)
         case .end(let subscription, let reason, let failure): end(subscription, reason, failure)
         case .checkAccess(let subscription):
@@ -298,7 +298,7 @@ final class ChangeFeed {
         if subscription.watcher.needsPrevious(for: window, comparisons: &comparisons) {
             return previousValues.add(subscription)
         }
-        subscription.watcher.node = node
+        subscription.watcher.update(node)
         var action = subscription.watcher.render(window, partBytes: memory.partBytes, comparisons: &comparisons)
         // The watcher may have to pass a long stretch of the log without a match.
         if action == .none, isQuiet(subscription), window.through <= confirmation.index {

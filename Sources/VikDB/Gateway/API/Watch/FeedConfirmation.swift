@@ -7,7 +7,7 @@ import VikWire
 /// One read is pending at most: each ``beginRead(nextInterval:)`` must be followed by ``confirm(through:at:)`` or
 /// ``fail()``.
 struct FeedConfirmation {
-    /// How long reads may keep failing before all watches end.
+    /// How long reads may keep failing before the watches that need a majority end.
     private static let timeout: GatewayDuration = .seconds(30)
 
     /// The index of the last confirmation.

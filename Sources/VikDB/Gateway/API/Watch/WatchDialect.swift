@@ -7,6 +7,8 @@ import VikWire
 protocol WatchDialect: Sendable {
     /// Whether a quiet stream gets progress messages.
     var reportsProgress: Bool { get }
+    /// Whether the stream ends once its node has long been without a majority.
+    var needsMajority: Bool { get }
     /// Whether any change must come with the previous version of its key, and for which keys.
     var wantsPrevious: Bool { get }
     var rangesWithPrevious: [KeyRange] { get }
@@ -43,6 +45,7 @@ struct ServingNode {
     private(set) var member: UInt64 = 0
     private(set) var term: Term = 0
     private(set) var applied: LogIndex = 0
+    private(set) var level: Level = .first
 
     init() {}
 
@@ -50,6 +53,7 @@ struct ServingNode {
         cluster = status.clusterFingerprint
         member = status.memberID.rawValue
         term = status.term
+        level = status.level
         self.applied = applied
     }
 }

@@ -44,8 +44,7 @@ package struct Watcher {
     private var cluster: UInt64 = 0
     /// Whether any part of the stream has been sent.
     private var hasBegun = false
-    /// Set before each input, for a ``WatchDialect``.
-    var node = ServingNode()
+    private var node = ServingNode()
 
     package init(_ request: WatchRequest) {
         self.request = request
@@ -54,6 +53,8 @@ package struct Watcher {
     var isPoll: Bool { request.wait != nil }
     /// Whether its stream has no progress lines, which would reveal that the client is gone.
     var isSilent: Bool { request.dialect?.reportsProgress == false }
+    /// Whether it ends once its node has long been without a majority, so that the client tries another.
+    var needsMajority: Bool { !hasBegun || request.dialect?.needsMajority != false }
 
     /// The last entry that it has seen, once it follows the log.
     var position: LogIndex? { if case .following(let position, _) = phase { position } else { nil } }
@@ -81,6 +82,12 @@ package struct Watcher {
     }
 
     // MARK: Inputs
+
+    /// Call this before each other input, for a ``WatchDialect``. A line that has begun may have announced its size,
+    /// so it ends with the facts that it began with.
+    mutating func update(_ node: ServingNode) {
+        if isBetweenLines { self.node = node }
+    }
 
     /// - Parameter position: the result of ``Need/start(_:)``; nil if the node does not have the position.
     package mutating func start(at position: LogIndex?, inCluster cluster: UInt64) -> Action {

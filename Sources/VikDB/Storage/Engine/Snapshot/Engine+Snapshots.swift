@@ -77,7 +77,7 @@ extension Engine {
             let previous = published.withLock { published in
                 let previous = published.state
                 published.state = state
-                published.gaps = KeyGaps()
+                published.gaps = KeyGaps(minSteps: options.minGapSteps)
                 published.maintenance = status
                 // Under the lock, so that no view combines the new state with the old index.
                 applied.store(position.index, ordering: .releasing)

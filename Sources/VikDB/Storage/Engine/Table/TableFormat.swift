@@ -60,8 +60,10 @@ package struct TableFooter: Equatable {
     static let versionWithLabelRuns: UInt32 = 12
     /// The version of tables with an archiver's report on its newest full backup.
     static let versionWithBackupReports: UInt32 = 13
+    /// The version of tables with an explicit etcd version in a value's head or in effects.
+    static let versionWithEtcdVersions: UInt32 = 14
     /// The newest version.
-    package static let version = versionWithBackupReports
+    package static let version = versionWithEtcdVersions
     private static let checksummedBytes = 48
     package static let magic: UInt64 = 0x5649_4b54_4142_4c45
 
@@ -94,6 +96,7 @@ package struct TableFooter: Equatable {
         case .archive: versionWithArchive
         case .labelRuns: versionWithLabelRuns
         case .backupReports: versionWithBackupReports
+        case .safeDefaults: versionWithEtcdVersions
         }
     }
 

@@ -39,6 +39,7 @@ struct PointResolver {
         case .index(let index) where index > view.index && rejectsFuture: .failure(.future(index))
         case .index(let index): .success(min(index, view.index))
         case .time(let time): try resolve(time)
+        case .withinSecond: preconditionFailure("the gateway replaces this point, since that may take many pages")
         }
     }
 

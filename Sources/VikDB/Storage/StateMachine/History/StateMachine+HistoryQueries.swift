@@ -8,7 +8,7 @@ extension StateMachine {
         throws(StorageError) -> HistoryResult
     {
         let points = PointResolver(
-            view: view, oldest: oldest, isStale: isStale, rejectsFuture: query.reach == .all, now: now)
+            view: view, oldest: oldest, isStale: isStale, rejectsFuture: query.origin != .etcd, now: now)
         let index: LogIndex
         switch try points.resolve(query.point ?? .index(view.index)) {
         case .success(let resolved): index = resolved

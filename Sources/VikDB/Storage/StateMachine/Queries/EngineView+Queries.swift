@@ -4,12 +4,13 @@ import VikWire
 /// Clients' reads of keys and ranges, in the present and in the past.
 ///
 /// Each read takes a `point`: nil for the view's own state, or else the index of a state in its history, which must not
-/// be before ``Engine/oldestIndex(in:)``. A read at a point also searches the history tables, and reports no TTLs.
+/// be before ``Engine/oldestIndex(in:)``. A read at a point also searches the history tables. Its TTLs count from
+/// the view's own time, so that a key that is copied from the past does not outlive its original.
 extension EngineView {
     /// The maximum number of tombstones and old versions skipped for one page.
     private static let maxSkipped = 100_000
-    /// An ascending scan checks for the end of its range each time it has skipped this many entries.
-    private static let skippedAtOnce = 1_000
+    /// A scan checks for known gaps and the end of its range each time it has skipped this many entries.
+    private var skippedAtOnce: Int { min(gaps.minSteps, 1_000) }
 
     /// Executes a client's query, which sees only the user space.
     ///
@@ -45,13 +46,17 @@ extension EngineView {
     func value(of key: [UInt8], at point: LogIndex? = nil) throws(StorageError) -> StoredValue? {
         var value = if let point { try findIncludingHistory(key, at: point) } else { try get(.user, key) }
         if let expiration = value?.expiration, case .at = expiration {
-            let time = try timeForTTLs(at: point)
-            value?.expiration = time.map { expiration.relative(to: $0) }
+            value?.expiration = expiration.relative(to: try clock().time)
         }
         return value
     }
 
     package func page(_ query: RangeQuery, at point: LogIndex? = nil) throws(StorageError) -> RangePage {
+        var finder = GapFinder(query)
+        return try page(query, at: point, &finder)
+    }
+
+    func page(_ query: RangeQuery, at point: LogIndex?, _ finder: inout GapFinder) throws(StorageError) -> RangePage {
         let source: EngineView
         let runs: MergeCursor
         if let point {
@@ -61,34 +66,31 @@ extension EngineView {
             source = self
             runs = state.cursor()
         }
-        var page = query.isDescending ? try source.descendingPage(query, runs) : try source.ascendingPage(query, runs)
-        try makeExpiriesRelative(&page.items, at: point)
+        var page =
+            query.isDescending
+            ? try source.descendingPage(query, runs, &finder) : try source.ascendingPage(query, runs, &finder)
+        try makeExpiriesRelative(&page.items)
         return page
     }
 
     /// Replaces deadlines with the time that remains, because clients do not know the cluster's clock.
-    func makeExpiriesRelative(_ items: inout [RangePage.Item], at point: LogIndex? = nil) throws(StorageError) {
+    func makeExpiriesRelative(_ items: inout [RangePage.Item]) throws(StorageError) {
         let expiring = items.indices.filter { position in
             if case .at = items[position].metadata.expiration { true } else { false }
         }
         guard !expiring.isEmpty else { return }
-        let time = try timeForTTLs(at: point)
+        let time = try clock().time
         for position in expiring {
-            let expiration = items[position].metadata.expiration
-            items[position].metadata.expiration = time.flatMap { expiration?.relative(to: $0) }
+            items[position].metadata.expiration = items[position].metadata.expiration?.relative(to: time)
         }
     }
 
-    /// The time from which remaining TTLs are counted; nil at a point, because history does not keep the clock.
-    private func timeForTTLs(at point: LogIndex?) throws(StorageError) -> ClusterTime? {
-        point == nil ? try clock().time : nil
-    }
-
-    private func ascendingPage(_ query: RangeQuery, _ runs: MergeCursor) throws(StorageError) -> RangePage {
+    private func ascendingPage(_ query: RangeQuery, _ runs: MergeCursor, _ finder: inout GapFinder) throws(StorageError)
+        -> RangePage
+    {
         let pastLast = query.end.isEmpty ? [KeySpace.user.rawValue + 1] : [KeySpace.user.rawValue] + query.end
         var page = PageBuilder(query)
         guard let start = gaps.beginning(of: query.start, to: query.end) else { return page.page }
-        let skippedAtOnce = min(gaps.isEmpty ? .max : gaps.minSteps, Self.skippedAtOnce)
         var cursor = VisibleCursor(runs, bound: index, maxSkipped: skippedAtOnce)
         var skipsLeft = Self.maxSkipped
         try cursor.seek(.user, start)
@@ -96,7 +98,8 @@ extension EngineView {
             let stem = cursor.stem
             guard pastLast.span.withUnsafeBytes({ InternalKey.compareStems(stem, $0) < 0 }) else { break }
             if cursor.isPaused {
-                skipsLeft -= skippedAtOnce
+                finder.notePause(at: cursor.userKey, found: page.page.count)
+                skipsLeft -= max(skippedAtOnce, cursor.skipped)
                 guard skipsLeft > 0 else { return page.ending(before: [UInt8](cursor.userKey)) }
                 try cursor.resume(over: gaps)
             } else if let subfolder = query.folder?.subfolder(of: cursor.userKey) {
@@ -114,11 +117,14 @@ extension EngineView {
     }
 
     /// `next` is the `end` of the next page.
-    private func descendingPage(_ query: RangeQuery, _ runs: MergeCursor) throws(StorageError) -> RangePage {
+    private func descendingPage(_ query: RangeQuery, _ runs: MergeCursor, _ finder: inout GapFinder)
+        throws(StorageError) -> RangePage
+    {
         let first = [KeySpace.user.rawValue] + query.start
         var page = PageBuilder(query)
         var last: [UInt8] = []
-        var cursor = VisibleCursor(runs, bound: index, maxSkipped: Self.maxSkipped)
+        var cursor = VisibleCursor(runs, bound: index, maxSkipped: skippedAtOnce)
+        var skipsLeft = Self.maxSkipped
         if query.end.isEmpty {
             try cursor.seekToLast()
         } else {
@@ -127,12 +133,19 @@ extension EngineView {
         while cursor.isValid || cursor.isPaused {
             let stem = cursor.stem
             guard first.span.withUnsafeBytes({ InternalKey.compareStems($0, stem) <= 0 }) else { break }
-            guard !cursor.isPaused else { return page.ending(before: [UInt8](cursor.userKey)) }
+            if cursor.isPaused {
+                finder.notePause(at: cursor.userKey, found: page.page.count)
+                skipsLeft -= cursor.skipped
+                guard skipsLeft > 0 else { return page.ending(before: [UInt8](cursor.userKey)) }
+                try cursor.resumeBackward(over: gaps)
+                continue
+            }
             if let subfolder = query.folder?.subfolder(of: cursor.userKey) {
                 guard page.add(subfolder) else { return page.ending(before: last) }
                 last = subfolder
                 // Otherwise the cursor could pause before it has left the subfolder.
-                guard cursor.skipped < Self.maxSkipped else { return page.ending(before: last) }
+                skipsLeft -= cursor.takeSkipped()
+                guard skipsLeft > 0 else { return page.ending(before: last) }
                 try subfolder.span.withUnsafeBytes { key throws(StorageError) in try cursor.seek(.user, before: key) }
                 continue
             }

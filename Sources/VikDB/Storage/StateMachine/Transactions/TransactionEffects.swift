@@ -9,18 +9,19 @@ import VikWire
 /// lease ended.
 ///
 ///     offset size
-///     0      1    layout: 1, 3 with metadata, or 4 with an etcd id above 2^62 among it
+///     0      1    layout: 1, 3 with metadata, 4 with an etcd id above 2^62 among it, or 5 with etcd versions
 ///     1      1    outcome, see ``Decision/Outcome``
 ///     2      2    number of deletions, then for each:
 ///     0      2    number of keys, then for each its length (2) and bytes
-///     then in layouts 3 and 4
+///     then in layouts 3 to 5
 ///     0      2    number of puts and increments, then for each: created (8), writes (8), kind of expiry (1), and the
-///                 TTL in milliseconds or the lease (8) unless that kind is 0
+///                 TTL in milliseconds or the lease (8) unless that kind is 0, and in layout 5 the etcd version (8)
 ///     0      2    number of increments, then for each its result (8)
 package struct TransactionEffects: Equatable {
     private static let layout: UInt8 = 1
     private static let layoutWithMetadata: UInt8 = 3
     private static let layoutWithEtcdIDs: UInt8 = 4
+    private static let layoutWithEtcdVersions: UInt8 = 5
 
     private enum ExpiryKind: UInt8 {
         case never = 0
@@ -38,6 +39,7 @@ package struct TransactionEffects: Equatable {
         case layout: .transactions
         case trimmed[0]: .cleanup
         case layoutWithEtcdIDs: .leaseIDs
+        case layoutWithEtcdVersions: .safeDefaults
         default: .counters
         }
     }
@@ -56,7 +58,8 @@ package struct TransactionEffects: Equatable {
     package init?(_ stored: UnsafeRawBufferPointer) {
         var bytes = ByteBuffer(bytes: stored)
         guard let (layout, outcome, count) = bytes.readMultipleIntegers(as: (UInt8, UInt8, UInt16).self),
-            [Self.layout, Self.layoutWithMetadata, Self.layoutWithEtcdIDs].contains(layout),
+            [Self.layout, Self.layoutWithMetadata, Self.layoutWithEtcdIDs, Self.layoutWithEtcdVersions].contains(
+                layout),
             let outcome = Decision.Outcome(rawValue: outcome)
         else { return nil }
         self.outcome = outcome
@@ -71,11 +74,11 @@ package struct TransactionEffects: Equatable {
             }
             deletions.append(keys)
         }
-        guard layout == Self.layout || readMetadata(&bytes), bytes.readableBytes == 0 else { return nil }
+        guard layout == Self.layout || readMetadata(&bytes, layout), bytes.readableBytes == 0 else { return nil }
     }
 
     /// - Returns: false if the bytes are invalid.
-    private mutating func readMetadata(_ bytes: inout ByteBuffer) -> Bool {
+    private mutating func readMetadata(_ bytes: inout ByteBuffer, _ layout: UInt8) -> Bool {
         guard let putCount: UInt16 = bytes.readInteger() else { return false }
         for _ in 0..<putCount {
             guard let created: LogIndex = bytes.readInteger(),
@@ -89,7 +92,12 @@ package struct TransactionEffects: Equatable {
                 case .ttl: .after(.milliseconds(number))
                 case .lease: .withLease(number)
                 }
-            puts.append(KeyMetadata(created: created, writes: writes, expiration: expiration))
+            var put = KeyMetadata(created: created, writes: writes, expiration: expiration)
+            if layout == Self.layoutWithEtcdVersions {
+                guard let etcdVersion: UInt64 = bytes.readInteger() else { return false }
+                put.etcdVersion = etcdVersion
+            }
+            puts.append(put)
         }
         guard let numberCount: UInt16 = bytes.readInteger() else { return false }
         numbers = (0..<numberCount).compactMap { _ in bytes.readInteger() }
@@ -143,13 +151,21 @@ package struct TransactionEffects: Equatable {
         }
     }
 
-    func encoded() -> [UInt8] {
-        var bytes: [UInt8] = []
-        bytes.reserveCapacity(8 + 25 * puts.count + 8 * numbers.count)
+    /// The oldest layout that can hold the record.
+    private var oldestLayout: UInt8 {
+        guard !puts.isEmpty else { return Self.layout }
+        if puts.contains(where: { $0.explicitEtcdVersion != nil }) { return Self.layoutWithEtcdVersions }
         let hasLargeID = puts.contains {
             if case .withLease(let id) = $0.expiration { id > WireLimits.maxIndex.rawValue } else { false }
         }
-        bytes.append(puts.isEmpty ? Self.layout : hasLargeID ? Self.layoutWithEtcdIDs : Self.layoutWithMetadata)
+        return hasLargeID ? Self.layoutWithEtcdIDs : Self.layoutWithMetadata
+    }
+
+    func encoded() -> [UInt8] {
+        let layout: UInt8 = oldestLayout
+        var bytes: [UInt8] = []
+        bytes.reserveCapacity(8 + 33 * puts.count + 8 * numbers.count)
+        bytes.append(layout)
         bytes.append(outcome.rawValue)
         func append(number: UInt64) { withUnsafeBytes(of: number.bigEndian) { bytes.append(contentsOf: $0) } }
         func append(_ count: Int) {
@@ -178,6 +194,7 @@ package struct TransactionEffects: Equatable {
                 }
             bytes.append(kind.rawValue)
             if let number { append(number: number) }
+            if layout == Self.layoutWithEtcdVersions { append(number: put.etcdVersion) }
         }
         append(numbers.count)
         for number in numbers { append(number: UInt64(bitPattern: number)) }

@@ -89,6 +89,12 @@ struct TransactionEvaluation {
             case .put(let key, let value, _) where transaction.isBlind:
                 write(key, StoredValue(bytes: value, version: index), ordinal)
             case .put(let key, let value, let lifetime):
+                // The key may have just expired, and would then come back as a permanent one.
+                if lifetime == .kept, level >= .safeDefaults, try find(key, bytes: 0) == nil,
+                    !transaction.requiresAbsence(of: key, for: decision.outcome)
+                {
+                    return reject(Decision(.keyMissing))
+                }
                 if let rejection = try put(key, value, lifetime, ordinal) {
                     return reject(Decision(rejection.outcome, found: decision.found, lease: rejection.lease))
                 }
@@ -131,13 +137,18 @@ struct TransactionEvaluation {
     ) throws(StorageError) -> LeaseRejection? {
         let before = try find(key, bytes: 0)
         let writes: UInt64 = min((before?.writes ?? 0) + 1, ValueHead.maxWrites)
-        var stored = StoredValue(bytes: value, version: index, created: before?.created ?? index, writes: writes)
+        var newExpiration: Expiration?
         if lifetime != .unlimited || before?.expiration != nil {
             switch try expiration(of: key, before: before?.expiration, lifetime) {
-            case .success(let expiration): stored.expiration = expiration
+            case .success(let expiration): newExpiration = expiration
             case .failure(let rejection): return rejection
             }
         }
+        let isFirstPutOfEntry: Bool = before?.version != index
+        let etcdVersion: UInt64 = min((before?.etcdVersion ?? 0) + (isFirstPutOfEntry ? 1 : 0), ValueHead.maxWrites)
+        let stored = StoredValue(
+            bytes: value, version: index, created: before?.created ?? index, writes: writes, expiration: newExpiration,
+            etcdVersion: storable(etcdVersion: etcdVersion))
         write(key, stored, ordinal)
         if level >= .counters { puts.append(stored.relative(to: time).metadata) }
         return nil
@@ -147,7 +158,7 @@ struct TransactionEvaluation {
     private mutating func touch(
         _ key: [UInt8], _ ttl: ClusterDuration, _ version: LogIndex?, _ ordinal: UInt32
     ) throws(StorageError) -> Decision? {
-        guard var stored = try find(key, bytes: .max) else { return Decision(.keyMissing) }
+        guard let stored = try find(key, bytes: .max) else { return Decision(.keyMissing) }
         reads += stored.bytes.count / Self.bytesPerRead
         if let version, version != stored.version {
             return Decision(.versionDiffers, found: stored.version)
@@ -156,12 +167,18 @@ struct TransactionEvaluation {
             return Decision(.keyLeased, found: stored.version, lease: lease)
         }
         // Only a lease can reject a key.
-        if case .success(let new) = try expiration(of: key, before: stored.expiration, .limited(ttl)) {
-            stored.expiration = new
+        guard case .success(let new) = try expiration(of: key, before: stored.expiration, .limited(ttl)) else {
+            return nil
         }
-        write(key, stored, ordinal)
+        let touched = StoredValue(
+            bytes: stored.bytes, version: stored.version, created: stored.created, writes: stored.writes,
+            expiration: new, etcdVersion: storable(etcdVersion: stored.etcdVersion))
+        write(key, touched, ordinal)
         return nil
     }
+
+    /// Nil below the level at which keys store that number.
+    private func storable(etcdVersion: UInt64) -> UInt64? { level >= .safeDefaults ? etcdVersion : nil }
 
     /// Rolls back a rejected entry, keeping only ``counted``.
     private mutating func reject(_ decision: Decision) -> Decision {

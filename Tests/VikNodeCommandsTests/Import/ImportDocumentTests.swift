@@ -58,4 +58,23 @@ import VikTestSupport
     func invalidDocumentIsRejectedWithItsCause(text: String, cause: String) {
         #expect(#expect(throws: Problem.self) { try read(text) }?.sentence.contains(cause) == true)
     }
+
+    @Test(arguments: ["3304740253564472344", "3304740253564472300", "16210313421097356768"])
+    func consulsLocksAndSemaphoresAreSkipped(flags: String) throws {
+        let (body, batch, _) = try read(#"[{"key":"job/.lock","flags":\#(flags),"value":""}]"#)
+        #expect(body.isEmpty && batch.consulLocks == 1 && batch.flagged == 0)
+    }
+
+    @Test func consulsNamespacesAndPartitionsAreAcceptedWhileTheirKeysDiffer() throws {
+        let records = [
+            #"{"key":"a","flags":0,"value":"","namespace":"default","partition":"default"}"#,
+            #"{"key":"b","flags":0,"value":"","namespace":"shop"}"#, #"{"key":"a","flags":0,"value":""}"#,
+        ]
+        #expect(try read("[" + records.joined(separator: ",") + "]").batch.count == 3)
+    }
+
+    @Test(arguments: ["namespace", "partition"]) func equalKeysOfDifferentOriginsAreNotMerged(field: String) {
+        let text = #"[{"key":"a","flags":0,"value":""},{"key":"a","flags":0,"value":"","\#(field)":"shop"}]"#
+        #expect(#expect(throws: Problem.self) { try read(text) }?.sentence.contains("shop") == true)
+    }
 }

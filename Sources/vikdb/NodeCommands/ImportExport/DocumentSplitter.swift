@@ -39,11 +39,13 @@ package struct DocumentSplitter {
     package private(set) var line = 1
     /// Whether etcd has left keys out.
     package private(set) var isPartial = false
+    /// Whether etcd says that it has found keys, whether or not it lists them.
+    package private(set) var hasCount: Bool = false
     private var depth = 0
     private var isInString = false
     private var isEscaped = false
     /// The object being read; empty between objects.
-    private var object: [UInt8] = []
+    package private(set) var object: [UInt8] = []
     /// The last bytes outside the objects, without white space.
     private var recent: [UInt8] = []
     /// The depth of the elements of the array that is being read, if one is.
@@ -67,6 +69,10 @@ package struct DocumentSplitter {
         }
         if object.isEmpty { recent = recent.suffix(Self.recentBytes - 1) + [byte] }
         if depth == 1, endsWith(#""more":t"#) { isPartial = true }
+        if depth == 1, UInt8(ascii: "1")...UInt8(ascii: "9") ~= byte, !hasCount {
+            let digit = String(Unicode.Scalar(byte))
+            hasCount = endsWith(#""count":"# + digit) || endsWith(#""count":""# + digit)
+        }
         return nil
     }
 

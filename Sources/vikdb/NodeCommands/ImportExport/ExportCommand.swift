@@ -25,15 +25,19 @@ struct ExportCommand: Subcommand {
     @OptionGroup var point: PointFlags
 
     @Option(name: .both("prefix"), help: .value("text", "Export only keys with this prefix."))
-    var prefix = ""
+    var prefix: String?
 
     @Option(name: .both("key-encoding"), help: .value("text|base64|hex", "Encoding of -prefix."))
     var keyEncoding = KeyEncoding.text
 
+    func validate() throws {
+        if prefix?.isEmpty == true { throw ValidationError("-prefix is empty; to export every key, leave it out") }
+    }
+
     func execute() -> Int32 {
         CommandFailure.report(as: "export") { () throws(CommandFailure) in
             try StandardOutput.requireOpen()
-            let prefix = Array(try keyEncoding.bytes(of: prefix))
+            let prefix = Array(try keyEncoding.bytes(of: prefix ?? ""))
             let open: () throws(BackupError) -> BackupReader
             if let (state, _) = try point.state(in: file, for: "export") {
                 StandardError.clearProgress()

@@ -1,5 +1,5 @@
 import ArgumentParser
-import NIOCore
+import FoundationEssentials
 import VikClient
 import VikClientCommands
 import VikCommandLine
@@ -20,7 +20,8 @@ struct ImportCommand: RemoteCommand {
             Existing keys are overwritten, so an interrupted import can be run again. If an endpoint fails, the import \
             continues with the next one. Keys reported as imported are on disk on a majority of the nodes.
 
-            A key with a time to live keeps its remaining time. Keys attached to a lease, such as locks, are skipped.
+            A key with a time to live keeps its remaining time. Keys that have expired are skipped, and so are keys \
+            attached to a lease and Consul's locks.
             """)
 
     @Argument(
@@ -35,19 +36,25 @@ struct ImportCommand: RemoteCommand {
         help: "Keys per batch. Must not exceed the node's -max-batch-pairs.")
     var maxBatchPairs: Int = 1_000
 
+    /// An input is taken for an export of keys only once this many keys have no value.
+    private static let maxKeysBeforeValue: Int = 100_000
+
     /// Counts of the keys in the batches that have been written.
     private struct Totals {
         var imported: Int = 0
-        /// Keys that were not imported, because they are attached to a lease.
-        var skipped: Int = 0
+        var leased: Int = 0
+        var consulLocks: Int = 0
+        var expired: Int = 0
         var withConsulFlags: Int = 0
-        var withoutValue: Int = 0
+
+        var records: Int { imported + leased + consulLocks + expired }
 
         mutating func add(_ batch: PairBatch) {
             imported += batch.count
-            skipped += batch.leftOut
+            leased += batch.leftOut
+            consulLocks += batch.consulLocks
+            expired += batch.expired
             withConsulFlags += batch.flagged
-            withoutValue += batch.valueless
         }
     }
 
@@ -56,6 +63,9 @@ struct ImportCommand: RemoteCommand {
         var reader = try ImportReader(input)
         var totals = Totals()
         var batch = PairBatch()
+        // Nothing is written before the input has shown a value.
+        var unwritten: [PairBatch] = []
+        var unwrittenKeys: Int = 0
         var hasMore = true
         while hasMore {
             do throws(CommandFailure) {
@@ -64,12 +74,22 @@ struct ImportCommand: RemoteCommand {
                 throw CommandFailure("\(error.sentence). \(totals.imported) keys were imported before this error")
             }
             let isFull = !batch.hasRoom || batch.count >= maxBatchPairs
-            let isEmpty = batch.count == 0 && batch.leftOut == 0
-            guard isFull || !hasMore, !isEmpty else { continue }
-            for (path, body) in batch.requests { try await write(body, to: path, db, after: totals.imported) }
-            totals.add(batch)
-            batch = PairBatch()
+            guard isFull || !hasMore else { continue }
+            unwrittenKeys += batch.count
+            unwritten.append(batch.take())
+            if !batch.hasSeenValue, unwrittenKeys > 0 {
+                guard hasMore, unwrittenKeys < Self.maxKeysBeforeValue else { throw Self.keysOnly }
+                continue
+            }
+            for batch in exchange(&unwritten, with: []) {
+                for request in batch.requests { try await write(request, db, after: totals.imported) }
+                totals.add(batch)
+            }
+            unwrittenKeys = 0
             StandardError.writeProgress("vikdb import: \(totals.imported) keys")
+        }
+        guard totals.records > 0 || reader.mayBeEmpty else {
+            throw CommandFailure("the input has no keys; did its export fail, or select nothing?")
         }
         try report(totals)
         if reader.isPartial {
@@ -78,29 +98,35 @@ struct ImportCommand: RemoteCommand {
         }
     }
 
+    private static let keysOnly = CommandFailure(
+        "the keys have no values, so nothing was imported: export them without --keys-only. If the values are really "
+            + #"empty, pass the input through jq '.kvs[].value //= ""'"#)
+
     private func report(_ totals: Totals) throws(CommandFailure) {
-        let skipped = totals.skipped == 0 ? "" : "; skipped \(totals.skipped) attached to a lease"
+        let reasons: [(count: Int, text: String)] = [
+            (totals.leased, "attached to a lease"), (totals.consulLocks, "that are Consul's locks"),
+            (totals.expired, "that have expired"),
+        ]
+        let skipped: String = reasons.filter { $0.count > 0 }.map { "; skipped \($0.count) \($0.text)" }.joined()
         try StandardOutput.write(line: "imported \(totals.imported) keys" + skipped)
         if totals.withConsulFlags > 0 {
             StandardError.warn("import", "the Consul flags of \(totals.withConsulFlags) keys were not kept")
         }
-        if totals.imported > 0, totals.withoutValue == totals.imported {
-            StandardError.warn(
-                "import", "no key had a value, so all are now empty; was the export made with --keys-only?")
-        }
     }
 
     /// - Parameter imported: the number of keys in earlier batches, for the error message.
-    private func write(_ body: ByteBuffer, to path: String, _ db: VikClient, after imported: Int) async throws {
-        var request = APIRequest(.post, path, body: body)
+    private func write(_ part: PairBatch.Request, _ db: VikClient, after imported: Int) async throws {
+        var request = APIRequest(.post, part.path, body: part.body)
         // Writing a batch twice is harmless.
         request.mayRepeat = true
         do {
             try await db.send(request)
         } catch {
             let failure = CommandFailure(error)
+            let key: String =
+                part.key(namedIn: failure.sentence).map { " (key \(KeyEncoding.text.text(of: Data($0))))" } ?? ""
             throw CommandFailure(
-                "\(failure.sentence). \(imported) keys were imported before this error; the import can be run again",
+                "\(failure.sentence)\(key). \(imported) keys were imported before this error; the import can be run again",
                 status: failure.status)
         }
     }

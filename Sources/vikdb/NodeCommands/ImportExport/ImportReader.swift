@@ -33,24 +33,27 @@ struct ImportReader {
     /// Whether the input says that it lacks keys.
     var isPartial: Bool { document?.isPartial == true }
 
+    /// Whether an input without records is the export of an empty store. A failed export leaves no text at all.
+    var mayBeEmpty: Bool { document?.hasCount == false }
+
     /// Parses the next line or object into `batch`.
     ///
     /// - Returns: false at the end of the input.
     mutating func addNext(to batch: inout PairBatch) throws(CommandFailure) -> Bool {
-        let problem: String?
-        if let format = document?.format {
-            guard let object = try nextObject() else { return false }
-            problem = batch.append(object: object.span, isInArray: format == .array)
-        } else {
-            guard let line = try nextRecord() else { return false }
-            problem = batch.append(line: line.span)
-        }
-        if let problem { throw failure(problem) }
+        guard let record = document == nil ? try nextRecord() : try nextObject() else { return false }
+        let problem: String? =
+            if let format = document?.format {
+                batch.append(object: record.span, isInArray: format == .array)
+            } else {
+                batch.append(line: record.span)
+            }
+        if let problem { throw failure(problem, in: record[...]) }
         return true
     }
 
-    private func failure(_ problem: String) -> CommandFailure {
-        CommandFailure("line \(document?.line ?? lines): \(problem)")
+    private func failure(_ problem: String, in record: ArraySlice<UInt8>) -> CommandFailure {
+        let key: String = ImportRecord.name(in: record).map { " (key \($0))" } ?? ""
+        return CommandFailure("line \(document?.line ?? lines): \(problem)\(key)")
     }
 
     private mutating func readMore() throws(CommandFailure) {
@@ -71,7 +74,7 @@ struct ImportReader {
                     return nil
                 }
             } catch {
-                throw failure(error.sentence)
+                throw failure(error.sentence, in: document?.object[...] ?? [])
             }
             try readMore()
         }
@@ -105,7 +108,7 @@ struct ImportReader {
             // A line that is too long may be many lines that end in carriage returns, which the batch reports.
             let isTooLong = pending.count > DocumentSplitter.maxObjectBytes
             if isTooLong, !pending.contains(UInt8(ascii: "\r")) {
-                throw CommandFailure("line \(lines) is too long, expected one key and value per line")
+                throw failure("it is too long, expected one key and value per line", in: pending)
             }
             if isAtEnd || isTooLong {
                 let rest = Array(pending)

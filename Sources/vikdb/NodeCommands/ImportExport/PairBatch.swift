@@ -4,6 +4,22 @@ import VikWire
 
 /// Pairs that are written together. Pairs with a TTL go in transactions, and the rest in one `POST /kv/batch`.
 package struct PairBatch {
+    package struct Request {
+        package let path: String
+        package let body: ByteBuffer
+        fileprivate let keys: ByteStrings
+        /// For each element of the request's array, its position in `keys`.
+        fileprivate let positions: [Int]
+
+        /// The key of the element that a node's error names, if it names one.
+        package func key(namedIn message: String) -> [UInt8]? {
+            guard let digits = message.prefixMatch(of: /"(?:keys|values|then)"\[(\d+)\]/)?.1, let element = Int(digits),
+                positions.indices.contains(element)
+            else { return nil }
+            return Array(keys[positions[element]])
+        }
+    }
+
     private struct Pairs {
         var keys = ByteStrings()
         var values = ByteStrings()
@@ -19,15 +35,30 @@ package struct PairBatch {
     private var positions: [[UInt8]: Int] = [:]
     /// The number of keys skipped because they are attached to another cluster's lease and would never expire here.
     package private(set) var leftOut = 0
+    /// The number of keys skipped because they are Consul's locks, which would never be released here.
+    package private(set) var consulLocks: Int = 0
+    /// The number of keys skipped because their time is up.
+    package private(set) var expired: Int = 0
     /// The number of keys whose Consul flags are lost, because keys here have none.
     package private(set) var flagged = 0
-    /// The number of keys without a `value`, which is how Consul and etcd export an empty one.
-    package private(set) var valueless = 0
+    /// Whether any record so far, in this or an earlier batch, had a `value`. etcd leaves out an empty one, so until
+    /// then the input may be an export of keys only.
+    package private(set) var hasSeenValue: Bool = false
+    /// The origin of each of Consul's keys so far, by the key's hash, which takes less memory.
+    private var origins: [Int: String] = [:]
     private let limits = GatewayLimits()
     /// A node accepts this many operations per transaction, unless it was started with a lower limit.
     private static let maxOperations = 100
 
     package init() {}
+
+    /// Returns the batch, and becomes the next one of the same input.
+    package mutating func take() -> PairBatch {
+        var next = PairBatch()
+        next.hasSeenValue = hasSeenValue
+        swap(&next.origins, &origins)
+        return exchange(&self, with: next)
+    }
 
     package var count: Int { lasting.keys.count + expiring.keys.count }
     package var bytes: Int { lasting.bytes + expiring.bytes }
@@ -60,10 +91,18 @@ package struct PairBatch {
                     "an array is read as the output of consul kv export, but \"flags\" is missing: add \"flags\":0 if "
                     + "the keys are plain text, or convert it with jq -c '.[]' if they are Base64"
             }
-            if record.hasFlags { flagged += 1 }
-            if record.value == nil, !record.isLeased { valueless += 1 }
+            if record.value != nil { hasSeenValue = true }
+            if record.hasFlags, !record.isConsulLock { flagged += 1 }
             if record.isLeased {
                 leftOut += 1
+            } else if record.isConsulLock {
+                consulLocks += 1
+            } else if record.ttl == .zero {
+                expired += 1
+            } else if record.source == .consul, let other = try otherOrigin(of: record, object) {
+                return
+                    "it is in both \(other) and \(record.origin) of Consul's partitions and namespaces; import them "
+                    + "into different clusters, or give the keys of one a prefix"
             } else if let lifetime = record.ttl {
                 try Self.add(record, to: &expiring, object, limits)
                 lifetimes.append(lifetime)
@@ -79,8 +118,17 @@ package struct PairBatch {
         }
     }
 
-    /// The last line for a key must win, even though expiring pairs are written after the others. A TTL of zero,
-    /// which no input can have, marks a pair that was replaced.
+    /// Records where Consul kept a key.
+    ///
+    /// - Returns: the origin of an earlier record with the same key, if that differs.
+    private mutating func otherOrigin(of record: ImportRecord, _ text: Span<UInt8>) throws(HTTPFailure) -> String? {
+        let key: String = try JSONReader().withText(of: record.key, in: text) { String(copying: $0) }
+        let earlier: String? = origins.updateValue(record.origin, forKey: Array(key.utf8).hashValue)
+        return earlier == record.origin ? nil : earlier
+    }
+
+    /// The last line for a key must win, even though expiring pairs are written after the others. A TTL of zero
+    /// marks a pair that was replaced.
     private mutating func replace(_ key: [UInt8], by position: Int?) {
         if let earlier = positions[key] { lifetimes[earlier] = .zero }
         positions[key] = position
@@ -137,14 +185,18 @@ package struct PairBatch {
     }
 
     /// The requests that write the batch.
-    package var requests: [(path: String, body: ByteBuffer)] {
-        var requests: [(path: String, body: ByteBuffer)] = []
-        if lasting.keys.count > 0 { requests.append((path: "/kv/batch", body: batch)) }
+    package var requests: [Request] {
+        var requests: [Request] = []
+        if lasting.keys.count > 0 {
+            requests.append(
+                Request(path: "/kv/batch", body: batch, keys: lasting.keys, positions: Array(0..<lasting.keys.count)))
+        }
         // A TTL of zero marks a pair that a later line has overridden.
         let current = lifetimes.indices.filter { lifetimes[$0] > .zero }
         for start in stride(from: 0, to: current.count, by: Self.maxOperations) {
             let part = current[start...].prefix(Self.maxOperations)
-            requests.append((path: "/kv/txn", body: transaction(part)))
+            requests.append(
+                Request(path: "/kv/txn", body: transaction(part), keys: expiring.keys, positions: Array(part)))
         }
         return requests
     }

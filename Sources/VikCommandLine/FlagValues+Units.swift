@@ -35,11 +35,13 @@ extension FlagValues {
 
     // MARK: Sizes
 
-    /// Parses a size such as `4096`, `100MiB` or `1.5GB`. The result is in bytes, and in `range`.
+    /// Parses a size such as `4096`, `100MiB`, `512Mi` or `1.5GB`. The result is in bytes, and in `range`.
     package static func size(_ range: ClosedRange<Int>) -> @Sendable (String) throws -> Int {
         { text in
             let (number, unit) = split(text)
-            let name = unit.isEmpty ? "b" : unit.lowercased()
+            var name = unit.isEmpty ? "b" : unit.lowercased()
+            // Kubernetes writes binary units without their B.
+            if name.hasSuffix("i") { name += "b" }
             let known = (binaryUnits + decimalUnits).first { $0.name.lowercased() == name }
             let bytes = amount(number, known?.value)
             // "1.5" is a size whose unit was forgotten.

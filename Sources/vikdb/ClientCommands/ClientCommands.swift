@@ -34,4 +34,13 @@ package enum ClientCommands {
         if command == RegisterCommand.configuration.commandName { return forKeys + "; the value must be text" }
         return forKeys
     }
+
+    /// The words with which a command's first argument chooses what it does.
+    package static func actions(ofCommand name: String) -> [String] {
+        switch name {
+        case "lease": LeaseCommands.Action.allCases.map(\.rawValue)
+        case "token": TokenCommands.Action.allCases.map(\.rawValue)
+        default: []
+        }
+    }
 }

@@ -45,11 +45,11 @@ extension ProcessTests {
                 "[\n\t{\n\t\t\"key\": \"app/host\",\n\t\t\"flags\": 0,\n\t\t\"value\": \"ZGIx\"\n\t}\n]\n",
                 to: shell.path("a"))
             #expect(try shell.run("vikdb import a && vikdb scan").output == "imported 1 keys\napp/host\tdb1\n")
-            TextFile.write(#"{"header":{},"kvs":[{"key":"YQ==","mod_revision":2}],"more":true}"#, to: shell.path("b"))
+            TextFile.write(
+                #"{"header":{},"kvs":[{"key":"YQ==","mod_revision":2,"value":"MQ=="}],"more":true}"#,
+                to: shell.path("b"))
             let partial = try shell.run("vikdb import b")
-            #expect(
-                partial.exit != .code(0) && ["--limit", "--keys-only"].allSatisfy(partial.errors.contains),
-                "\(partial.errors)")
+            #expect(partial.exit != .code(0) && partial.errors.contains("--limit"), "\(partial.errors)")
         }
 
         @Test func closedStandardOutputPreventsAResultThatWouldBeLost() throws {

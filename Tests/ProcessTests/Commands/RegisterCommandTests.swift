@@ -99,7 +99,7 @@ extension ProcessTests {
         }
 
         @Test func valueStoredJustAfterTheReadIsNotReplaced() throws {
-            let proxy = try InterferingProxy(before: node, at: "If-None-Match", run: "vikdb put web theirs")
+            let proxy = try InterferingProxy(before: node, at: "If-None-Match", after: 1, run: "vikdb put web theirs")
             defer { extendLifetime(proxy) }
             let process = try register("a", "-ttl 5s -endpoints \(proxy.endpoint)")
             try wait(for: "registered", from: process)

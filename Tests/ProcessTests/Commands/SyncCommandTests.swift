@@ -279,6 +279,17 @@ extension ProcessTests {
                 """, prints: "exit 2\n\(key)\ttheirs", on: node)
         }
 
+        @Test(arguments: ["c/new", "c/same"]) func syncFailsIfAnotherLeavesThePrefixAMixture(key: String) throws {
+            let node = try SingleNode()
+            let proxy = try InterferingProxy(before: node, at: "POST /kv/txn", run: "vikdb put \(key) theirs")
+            defer { extendLifetime(proxy) }
+            try expect(
+                """
+                printf ours | tee d/same >d/created; put c/same ours
+                changes d c/ -delete -endpoints \(proxy.endpoint); status d c/ -delete; vikdb scan -keys-only
+                """, prints: "create\tc/created\nexit 2\nexit 0\nc/created\nc/same", on: node)
+        }
+
         @Test func lostResponseIsNotTakenForAConflict() throws {
             let node = try SingleNode()
             let proxy = try InterferingProxy(before: node, at: "POST /kv/txn", then: .loseResponse)

@@ -144,7 +144,7 @@ extension ProcessTests {
             #expect(run.output == "put a b one\nput b two\nput z three\n", "\(run.errors)")
             let failing = try Finished(
                 Program.vikdb, ["watch", "a", "-initial", "-limit", "1"] + endpoint + ["--", "sh", "-c", "exit 7"])
-            #expect(failing.exit == .code(0) && failing.errors.contains("status 7"), "\(failing.errors)")
+            #expect(failing.exit == .code(5) && failing.errors.contains("status 7"), "\(failing.errors)")
 
             let json = try Finished(
                 Program.vikdb, ["watch", "b", "-initial", "-limit", "1", "-output", "json"] + endpoint)

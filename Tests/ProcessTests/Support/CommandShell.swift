@@ -26,9 +26,9 @@ final class CommandShell {
     }
 
     private func arguments(_ script: String) -> [String] {
-        [
-            "--chdir", directory.path, "VIKDB_ENDPOINTS=" + endpoints, "XDG_STATE_HOME=" + path("state"), "/bin/bash",
-            "-c", "PATH=\(Program.directory.shellQuoted):$PATH; " + script,
-        ]
+        let variables =
+            ["XDG_STATE_HOME=" + path("state")] + (endpoints.isEmpty ? [] : ["VIKDB_ENDPOINTS=" + endpoints])
+        let command = ["/bin/bash", "-c", "PATH=\(Program.directory.shellQuoted):$PATH; " + script]
+        return ["--chdir", directory.path] + variables + command
     }
 }

@@ -49,6 +49,10 @@ package struct ClusterFlags: ParsableArguments {
 
     /// The flags, with defaults from the environment; or without any of those, the node installed on this machine.
     private func settings() throws(CommandFailure) -> ConnectionSettings {
+        // A script that has failed to look up its cluster must not write to this machine's.
+        if endpoints == nil, getenv("VIKDB_ENDPOINTS")?.pointee == 0 {
+            throw CommandFailure("VIKDB_ENDPOINTS is empty: list the nodes' URLs, or unset it", status: EX_USAGE)
+        }
         if !hasConnectionSetting, let node = InstalledNode() { return node.connection }
         return ConnectionSettings(endpoints: try targets(), flags: given.credentials)
     }

@@ -86,6 +86,12 @@ struct PutCommand: RemoteCommand {
                 "the value exceeds the maximum size (\(WireLimits.maxValueBytes) bytes)",
                 status: ClusterStatus.rejected)
         }
+        // That is all that a failed command leaves in a pipe.
+        guard content.readableBytes > 0 || file != "-" else {
+            throw CommandFailure(
+                "standard input is empty, so nothing was stored; for an empty value, give '' instead of -",
+                status: ClusterStatus.rejected)
+        }
         return content.data
     }
 }

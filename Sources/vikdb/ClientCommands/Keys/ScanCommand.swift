@@ -52,8 +52,15 @@ struct ScanCommand: RemoteCommand {
     @Flag(
         name: .both("snapshot"),
         help:
-            "Read all pages from the same state of the cluster. A node serves at most four such scans at once.")
+            "Have a node keep the scan's state, so that it needs no history. A node serves four such scans at once.")
     var snapshot = false
+
+    @Option(
+        name: .both("pages"),
+        help: .value(
+            "latest", "Let each page show the latest writes. Such a scan may take longer than history reaches back.",
+            default: "all pages show one state"))
+    var pages: Pages?
 
     @Option(name: .both("at"), help: .point("List the keys as they were then."), transform: FlagValues.point)
     var at: VikClient.Point?
@@ -68,6 +75,10 @@ struct ScanCommand: RemoteCommand {
     var output = OutputFormat.text
 
     @OptionGroup var cluster: ClusterFlags
+
+    enum Pages: String, CaseIterable, ExpressibleByArgument {
+        case latest
+    }
 
     private static let pageKeys = 1_000
 
@@ -100,6 +111,9 @@ struct ScanCommand: RemoteCommand {
         }
         if prefix != nil, start != nil || end != nil {
             throw ValidationError("-prefix cannot be combined with -start or -end")
+        }
+        if pages != nil, snapshot || at != nil {
+            throw ValidationError("-pages latest cannot be combined with -snapshot or -at")
         }
         if separator?.isEmpty == true { throw ValidationError("-separator is empty") }
     }
@@ -147,6 +161,7 @@ struct ScanCommand: RemoteCommand {
         if reverse { scan = scan.descending() }
         // A point in history is a snapshot already.
         if let at { return scan.at(at) }
+        if pages == .latest { return scan.latestPages() }
         return snapshot ? scan.snapshot() : scan
     }
 

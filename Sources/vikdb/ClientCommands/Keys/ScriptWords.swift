@@ -2,7 +2,8 @@
 ///
 /// A word that begins with a double quote ends at the closing one, loses both, and may use the escapes `\n`, `\t`,
 /// `\"`, `\\` and `\u{…}` (a hexadecimal code point). Any other word is taken exactly as typed, so compact JSON needs
-/// no escapes. Spaces between its quotes are part of it.
+/// no escapes. Spaces between its quotes are part of it. It must not begin with a single quote, which only looks like
+/// quoting.
 package enum ScriptWords {
     private typealias Scalars = Substring.UnicodeScalarView
 
@@ -13,6 +14,10 @@ package enum ScriptWords {
         var words = [String]()
         var rest = line.unicodeScalars.drop(while: isSpace)
         while let first = rest.first {
+            guard first != "'" else {
+                throw TransactionScript.Failure(
+                    sentence: #"single quotes do not quote: write "text", or "'text'" if they are part of it"#)
+            }
             words.append(first == "\"" ? try quotedWord(&rest) : try bareWord(&rest))
             rest = rest.drop(while: isSpace)
         }

@@ -30,8 +30,8 @@ struct TransactionCommand: RemoteCommand {
             "touch KEY TTL VERSION", where VERSION may be "any". Each get and increment prints one line.
 
             A word that begins with a double quote may contain spaces, and the escapes \\", \\\\, \\n, \\t and \
-            \\u{HEX}. Any other word, such as {"host":"db1"}, is taken exactly as typed. A line that begins with # is \
-            a comment.
+            \\u{HEX}. Any other word, such as {"host":"db1"}, is taken exactly as typed, and may not begin with a \
+            single quote. A line that begins with # is a comment.
 
             The exit status is 2 if a condition fails.
             """)
@@ -105,6 +105,11 @@ struct TransactionCommand: RemoteCommand {
         if outcome.isReplayed, outcome.results.contains(.omitted) {
             throw CommandFailure(
                 "the transaction has taken effect, but the values it read were lost with the first response",
+                status: ClusterStatus.unknown)
+        }
+        if outcome.results.contains(.omitted) {
+            throw CommandFailure(
+                "the transaction has run, but some values that it read were too large for one response: get fewer",
                 status: ClusterStatus.unknown)
         }
         if !outcome.succeeded { throw CommandFailure("", status: ClusterStatus.conditionFailed) }

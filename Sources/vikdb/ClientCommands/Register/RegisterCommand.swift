@@ -12,8 +12,8 @@ struct RegisterCommand: RemoteCommand {
               vikdb register services/web/1 10.0.0.7:80 -check 'curl -fsS http://10.0.0.7/health'
 
             The key is attached to a lease, which is renewed three times per -ttl. Watchers do not see those renewals. \
-            When the command starts, it overwrites any value that the key has. Later it stores the key again only if \
-            the key has disappeared.
+            When the command starts, it replaces an earlier registration, but not a permanent key. Later it stores the \
+            key again only if the key has disappeared.
 
             During an outage of the cluster, the command keeps running and the key stays. The command warns once the \
             outage has lasted for -timeout. The command needs the rights read and write. If it is rejected before its \

@@ -20,8 +20,8 @@ struct SyncCommand: RemoteCommand {
             then fails.
 
             A transaction holds 1000 changed keys and 8 MiB, unless the nodes are older or allow less. If someone else \
-            changes one of these keys meanwhile, nothing is written and the exit status is 2. Changes to other keys \
-            under the prefix go unnoticed, so if two deployments may overlap, run each under vikdb lock.
+            changes one of these keys meanwhile, nothing is written and the exit status is 2. It is also 2 if \
+            the prefix does not match the directory afterwards, as when two deployments overlap.
 
             Nothing is written either if a file cannot be read, and the exit status is then 74. It is 5, again with \
             nothing written, if there are no files, if a file or the transaction is too large, or if a file's key has \
@@ -64,14 +64,25 @@ struct SyncCommand: RemoteCommand {
                 status: EX_USAGE)
         }
         let directory = try SyncDirectory(directory, trims: trims)
-        let plan = try await plan(from: directory, to: prefix, db)
+        let (files, hidden) = try directory.files(prefixBytes: prefix.count)
+        let planner = SyncPlanner(prefix: prefix, files: files, deletes: deletes)
+        let plan = try await plan(with: planner, from: directory, to: prefix, db)
         let output = SyncOutput(
             prefix: prefix, encoding: keys.keyEncoding, isJSON: format.isJSON, connection: cluster.shellArguments(db))
+        output.report(skipped: hidden)
         let written = plan.filter { $0.action != .delete }.map(\.name)
         output.warnOfInvalidUTF8(in: try written.filter { try !directory.isUTF8($0) })
         let writer = SyncWriter(db: db, directory: directory, prefix: prefix, output: output)
         do {
-            if !plan.isEmpty { try await carryOut(plan, writer) }
+            if !plan.isEmpty {
+                try await carryOut(plan, writer)
+                // No condition covers the keys that were left as they are, or those that did not exist.
+                guard try await self.plan(with: planner, from: directory, to: prefix, db).isEmpty else {
+                    throw CommandFailure(
+                        "the changes are written, but another client has changed the prefix meanwhile, so it does not "
+                            + "match the directory; run the command again", status: ClusterStatus.conditionFailed)
+                }
+            }
         } catch {
             if CommandFailure(error).status == ClusterStatus.unknown { output.explainUnknownOutcome() }
             try? output.summarize()
@@ -80,9 +91,10 @@ struct SyncCommand: RemoteCommand {
         try output.summarize()
     }
 
-    private func plan(from directory: SyncDirectory, to prefix: Data, _ db: VikClient) async throws -> [SyncChange] {
-        var planner = SyncPlanner(
-            prefix: prefix, files: try directory.files(prefixBytes: prefix.count), deletes: deletes)
+    private func plan(
+        with planner: SyncPlanner, from directory: SyncDirectory, to prefix: Data, _ db: VikClient
+    ) async throws -> [SyncChange] {
+        var planner = planner
         var count = 0
         for try await page in db.scan(prefix: prefix).snapshot().pages {
             for entry in page { try planner.compare(entry, value: directory.value) }

@@ -25,12 +25,19 @@ final class SyncDirectory {
     }
 
     /// Lists the files at any depth, and checks that each can become a key.
-    func files(prefixBytes: Int) throws(CommandFailure) -> [[UInt8]] {
+    ///
+    /// - Returns: also the files and folders that were skipped because their names begin with a dot.
+    func files(prefixBytes: Int) throws(CommandFailure) -> (files: [[UInt8]], hidden: [[UInt8]]) {
         var files: [[UInt8]] = []
+        var hidden: [[UInt8]] = []
         var folders: [[UInt8]] = [[]]
         while let folder = folders.popLast() {
-            for entry in try entries(of: folder) where !SyncPlanner.isHidden(entry) {
+            for entry in try entries(of: folder) where entry != Array(".".utf8) && entry != Array("..".utf8) {
                 let name = folder + entry
+                guard !SyncPlanner.isHidden(entry) else {
+                    hidden.append(name)
+                    continue
+                }
                 guard prefixBytes + name.count <= WireLimits.maxKeyBytes else {
                     throw failure(name, "its key would exceed 4 KiB", status: ClusterStatus.rejected)
                 }
@@ -48,7 +55,7 @@ final class SyncDirectory {
         guard !files.isEmpty else {
             throw failure([], "it has no files, or only names that begin with a dot", status: ClusterStatus.rejected)
         }
-        return files
+        return (files, hidden)
     }
 
     /// The value that a file stands for.

@@ -57,6 +57,15 @@ final class SyncOutput {
     }
 
     /// Such files are stored as they are, but one of them makes the whole folder unreadable as JSON.
+    func report(skipped names: [[UInt8]]) {
+        guard !names.isEmpty else { return }
+        let maxNamed: Int = 10
+        let sorted = names.sorted { $0.lexicographicallyPrecedes($1) }
+        let list: String = sorted.prefix(maxNamed).map { KeyEncoding.text.text(of: Data($0)) }.joined(separator: ", ")
+        let rest: String = names.count > maxNamed ? " and \(names.count - maxNamed) more" : ""
+        StandardError.write(line: "vikdb sync: skipped names that begin with a dot: \(list)\(rest)")
+    }
+
     func warnOfInvalidUTF8(in files: [[UInt8]]) {
         guard !files.isEmpty else { return }
         var keys = files.prefix(Self.maxNamedKeys).map { encoding.text(of: prefix + $0) }

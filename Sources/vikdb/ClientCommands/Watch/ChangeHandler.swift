@@ -6,6 +6,8 @@ struct ChangeHandler {
 
     private var hook: WatchHook
     private let keyEncoding: KeyEncoding
+    /// The number of changes for which the command has failed.
+    private(set) var failures: Int = 0
 
     init(_ hook: WatchHook, _ keyEncoding: KeyEncoding) {
         self.hook = hook
@@ -26,7 +28,9 @@ struct ChangeHandler {
         while true {
             switch try await hook.run(event: event.name.rawValue, id: event.id, key: key, input: input) {
             case .succeeded: return
-            case .failed(let reason): return StandardError.write(line: "vikdb watch: \(reason)")
+            case .failed(let reason):
+                failures += 1
+                return StandardError.write(line: "vikdb watch: \(reason)")
             case .notStarted(let reason):
                 if !isReported { StandardError.write(line: "vikdb watch: \(reason); retrying") }
                 isReported = true

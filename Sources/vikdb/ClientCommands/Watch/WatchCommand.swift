@@ -21,7 +21,7 @@ struct WatchCommand: RemoteCommand {
 
             A command after -- runs once for each change, one at a time. It gets the value on standard input, and \
             VIKDB_EVENT (put, delete or reset), VIKDB_KEY and VIKDB_ID in its environment. If it fails, the watch \
-            reports the error and continues with the next change. If it cannot be started, as during a deployment, the \
+            reports the error and continues with the next change, but exits with status 5 at its -limit. If it cannot be started, as during a deployment, the \
             watch waits until it can. An environment variable cannot hold a zero byte, so a key with one is reported \
             and skipped, unless you set -key-encoding. SIGTERM, SIGINT and SIGHUP are passed on to a running command \
             and its descendants.
@@ -144,6 +144,9 @@ struct WatchCommand: RemoteCommand {
         } catch let error as VikError where error.code == .gone {
             throw CommandFailure(
                 "\(error.message); use -initial to start from the current state", status: ClusterStatus.rejected)
+        }
+        if let failures = handler?.failures, failures > 0 {
+            throw CommandFailure("the command failed for \(failures) of the changes", status: ClusterStatus.rejected)
         }
     }
 

@@ -27,9 +27,6 @@ enum ArchiverProgram {
     {
         mallopt(M_MMAP_THRESHOLD, mmapThreshold)
         try location.prepareForWriting()
-        if options.retention < options.backupInterval {
-            ArchiverLog.write(.warning, "-keep is shorter than -full-every; note that the unit m means minutes")
-        }
         let archiver = Archiver(
             from: source, to: location.storage, options: options, seed: .random(in: .min ... .max),
             clock: { (.nanoseconds(MonotonicClock.now.nanoseconds), WallClock.now) }, notify: log.note)

@@ -28,8 +28,8 @@ struct BackupCommand: Subcommand {
             -endpoints: for a minute, or for -timeout if you give that flag. There is no time limit while data keeps \
             arriving.
 
-            The backup is verified as it is written, and the file appears only when it is complete. Use vikdb restore \
-            to create a new cluster from it.
+            The backup is verified as it is written, and the file appears only when it is complete. It replaces only \
+            an earlier backup of the same data. Use vikdb restore to create a new cluster from it.
 
             With -follow, the command keeps copying every write to an archive: a directory, or rclone:REMOTE:PATH. It \
             retries whatever fails, and on SIGTERM stores what it has and exits. With rclone, a request fails if the \
@@ -137,10 +137,11 @@ struct BackupCommand: Subcommand {
         let deadline = ContinuousClock.now + db.timeout
         var schedule = RetrySchedule(endpointCount: targets.count, deadline: deadline, triesEveryEndpoint: true)
         var output = try OutputStream(file)
+        let replaced: BackupSummary? = output.isHidden ? try existingBackup() : nil
         while true {
             let silence = allowedSilence(in: schedule, endpointCount: targets.count)
             var written = 0
-            let summary: String
+            let summary: BackupSummary
             do throws(BackupDownload.Failure) {
                 summary = try read(from: targets[schedule.position], db, silence) { piece throws(CommandFailure) in
                     try output.write(piece)
@@ -170,10 +171,29 @@ struct BackupCommand: Subcommand {
                 }
                 continue
             }
+            if let replaced, !summary.supersedes(replaced) {
+                throw CommandFailure(
+                    "\(file) is a backup of another cluster, or of a later state, so it was not replaced: choose "
+                        + "another name, or move that file", status: 2)
+            }
             try output.finish()
             StandardError.clearProgress()
             if !isStandardOutput(file) { print(summary) }
             return
+        }
+    }
+
+    /// The start of the backup that the new one would replace; nil if the file is missing or empty.
+    private func existingBackup() throws(CommandFailure) -> BackupSummary? {
+        var status = stat()
+        guard stat(file, &status) == 0, status.st_size > 0 else { return nil }
+        let input = try InputStream(file)
+        do throws(BackupError) {
+            return BackupSummary(try BackupReader { () throws(BackupError) in try input.nextOfBackup() })
+        } catch {
+            throw CommandFailure(
+                "\(file) exists and is not a readable backup, so it was not replaced: choose another name, or move "
+                    + "that file", status: 2)
         }
     }
 
@@ -202,7 +222,7 @@ struct BackupCommand: Subcommand {
     private func read(
         from target: APITarget, _ db: VikClient, _ silence: BackupDownload.Silence,
         _ write: @escaping (ByteBuffer) throws(CommandFailure) -> Void
-    ) throws(BackupDownload.Failure) -> String {
+    ) throws(BackupDownload.Failure) -> BackupSummary {
         let download = try BackupDownload(from: target, db, silence, stale ? .stale : nil, rate: rate)
         // The reader cannot carry these errors. It sees the input end early instead, and fails for that reason.
         var cause: BackupDownload.Failure?
@@ -225,22 +245,43 @@ struct BackupCommand: Subcommand {
     }
 
     /// Verifies a backup and returns its summary.
-    private func read(_ source: @escaping BackupReader.Source) throws(CommandFailure) -> String {
+    private func read(_ source: @escaping BackupReader.Source) throws(CommandFailure) -> BackupSummary {
         do throws(BackupError) {
             var reader = try BackupReader(source)
             while try reader.next() != nil {
                 StandardError.writeProgress("vikdb backup: \(reader.keyCount) keys, \(reader.bytesRead >> 20) MiB")
             }
-            return Self.summary(of: reader)
+            return BackupSummary(reader)
         } catch {
             throw CommandFailure("\(error)")
         }
     }
+}
 
-    private static func summary(of reader: borrowing BackupReader) -> String {
-        "\(reader.keyCount) keys, \(reader.bytesRead) bytes, state at index \(reader.offer.index) of cluster "
-            + "\(reader.header.clusterID), taken \(WallClock.text(of: reader.header.time))"
-            + (reader.header.isStale ? ", possibly stale" : "")
+/// What a ``BackupReader`` has read so far.
+private struct BackupSummary: CustomStringConvertible {
+    private let header: BackupHeader
+    private let index: LogIndex
+    private let keyCount: UInt64
+    private let bytes: UInt64
+
+    init(_ reader: borrowing BackupReader) {
+        header = reader.header
+        index = reader.offer.index
+        keyCount = reader.keyCount
+        bytes = reader.bytesRead
+    }
+
+    var description: String {
+        "\(keyCount) keys, \(bytes) bytes, state at index \(index) of cluster \(header.clusterID), taken "
+            + WallClock.text(of: header.time) + (header.isStale ? ", possibly stale" : "")
+    }
+
+    /// Whether this is a later state of the same cluster, or of one that was restored since. A node that has lost its
+    /// data founds a new cluster, whose empty state must not replace the last good backup.
+    func supersedes(_ other: BackupSummary) -> Bool {
+        let leap: Int = header.clusterID == other.header.clusterID ? 0 : WireLimits.minRestoreLeap
+        return index >= other.index + leap
     }
 }
 

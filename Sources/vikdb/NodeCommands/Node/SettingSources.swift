@@ -2,6 +2,7 @@ import ArgumentParser
 import Glibc
 import NIOCore
 import VikClientCommands
+import VikCommandLine
 import VikPlatform
 
 /// Collects a node's flags from three sources. The command line overrides the environment (`VIKDB_FLAG_…`), which
@@ -70,7 +71,8 @@ package struct SettingSources {
         let directories = try Self.directoryChoice(settings, commandLine: given)
         settings.removeAll { directories.overridden.contains($0.name) }
         self.settings = settings
-        self.notes = notes + settings.compactMap(\.note) + directories.warnings + Self.variablesWithoutPrefix()
+        let unusedVariables = try Self.variablesWithoutPrefix(besides: settings.map(\.name) + given.map(\.name))
+        self.notes = notes + settings.compactMap(\.note) + directories.warnings + unusedVariables
         // The settings go after the command's name, if it is given, and before the flags that override them.
         let nameCount = commandLine.first == Flags.configuration.commandName ? 1 : 0
         var arguments = commandLine
@@ -146,10 +148,23 @@ package struct SettingSources {
 
     /// Warnings about variables such as `VIKDB_DATA_DIR`, which lack `FLAG_` and so have no effect. Only the likeliest
     /// names are checked. `VIKDB_TLS_…` is not among them, because client commands do read those.
-    private static func variablesWithoutPrefix() -> [String] {
-        ["DATA_DIR", "WAL_PATH", "SSTABLE_DIR", "NODE_ID", "CLUSTER", "JOIN", "CLUSTER_SECRET_FILE", "CONFIG"]
-            .filter { getenv("VIKDB_" + $0) != nil && getenv(prefix + $0) == nil }
-            .map { "VIKDB_\($0) has no effect: a node reads \(prefix)\($0)" }
+    ///
+    /// - Parameter flags: the names of the flags that are set.
+    /// - Throws: if such a variable is all that sets its flag. The node would start alone, or on an empty store.
+    private static func variablesWithoutPrefix(besides flags: [String]) throws(Misuse) -> [String] {
+        let names: [String] = [
+            "DATA_DIR", "WAL_PATH", "SSTABLE_DIR", "NODE_ID", "CLUSTER", "JOIN", "CLUSTER_SECRET_FILE", "CONFIG",
+        ]
+        var warnings: [String] = []
+        for name in names where ConnectionSettings.variable("VIKDB_" + name) != nil && getenv(prefix + name) == nil {
+            let sentence: String = "VIKDB_\(name) has no effect: a node reads \(prefix)\(name)"
+            let isHelp: Bool = flags.contains { AllCommands.parserFlags.contains($0) || $0 == "version" }
+            guard isHelp || flags.contains(name.lowercased().replacing("_", with: "-")) else {
+                throw Misuse(sentence: sentence + "; rename the variable, or unset it")
+            }
+            warnings.append(sentence)
+        }
+        return warnings
     }
 
     /// The settings in `VIKDB_FLAG_…` variables, sorted by name.

@@ -111,6 +111,7 @@ package struct AllCommands: ParsableCommand {
             throw Misuse(sentence: "there is no command \"\(arguments[0])\"\(advice) (vikdb -help lists them)")
         }
         try requireSeparatorBeforeProgram(in: arguments)
+        try requireHelpAlone(in: arguments)
         do {
             return try parseAsRoot(expandingShortHelp(in: arguments))
         } catch {
@@ -146,6 +147,24 @@ package struct AllCommands: ParsableCommand {
         let example = LogText.escaped("vikdb \(arguments[0]) … -- \(program.shellQuoted) …")
         let advice = "expected one key or prefix, and any command after --, as in \(example)"
         throw Misuse(sentence: misspelledFlag(in: Array(arguments.prefix { $0 != program })) ?? advice)
+    }
+
+    /// A value such as `-h` would print the help and succeed, although nothing was written.
+    private static func requireHelpAlone(in arguments: [String]) throws(Misuse) {
+        func isParserFlag(_ word: String) -> Bool {
+            word.hasPrefix("-") && parserFlags.contains(String(word.drop { $0 == "-" }.prefix { $0 != "=" }))
+        }
+        guard !areForNode(arguments), let flag = arguments.prefix(while: { $0 != "--" }).first(where: isParserFlag),
+            command(for: arguments) != nil
+        else { return }
+        let name: String = name(ofCommandIn: arguments)
+        let others = arguments.dropFirst(name.split(separator: " ").count).filter { !isParserFlag($0) }
+        // The first word of some commands is an action, as in vikdb lease grant -h.
+        let hasAction: Bool = ClientCommands.actions(ofCommand: name).contains(others.first ?? "")
+        guard others.count > (hasAction ? 1 : 0) else { return }
+        throw Misuse(
+            sentence: "nothing was done, because \(LogText.escaped(flag)) asks for help: run vikdb \(name) -help for "
+                + "that, or put -- before a key or value that begins with a dash")
     }
 
     /// Replaces `-h`, which the parser does not know, with `-help`. Arguments after `--` are not flags.

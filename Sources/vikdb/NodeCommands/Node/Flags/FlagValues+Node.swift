@@ -65,36 +65,42 @@ extension FlagValues {
     }
 
     static func readConsistency(_ text: String) throws -> ReadConsistency {
-        guard let consistency = ReadConsistency(rawValue: text) else {
+        guard let consistency = ReadConsistency(rawValue: text.lowercased()) else {
             throw ValidationError("expected linearizable or stale")
         }
         return consistency
     }
 
     static func onOrOff(_ text: String) throws -> Bool {
+        let text = text.lowercased()
         guard text == "on" || text == "off" else { throw ValidationError("expected on or off") }
         return text == "on"
     }
 
     static func plainPeers(_ text: String) throws -> PlainPeers {
-        guard let peers = PlainPeers(rawValue: text) else { throw ValidationError("expected proved or any") }
+        guard let peers = PlainPeers(rawValue: text.lowercased()) else {
+            throw ValidationError("expected proved or any")
+        }
         return peers
     }
 
     static func compression(_ text: String) throws -> BlockCompression {
-        guard let compression = BlockCompression.allCases.first(where: { "\($0)" == text }) else {
+        guard let compression = BlockCompression.allCases.first(where: { "\($0)" == text.lowercased() }) else {
             throw ValidationError("expected \(BlockCompression.allCases.map { "\($0)" }.joined(separator: " or "))")
         }
         return compression
     }
 
     static func logFormat(_ text: String) throws -> LogFormat {
-        guard let format = LogFormat(rawValue: text) else { throw ValidationError("expected text or json") }
+        guard let format = LogFormat(rawValue: text.lowercased()) else {
+            throw ValidationError("expected text or json")
+        }
         return format
     }
 
     static func logLevel(_ text: String) throws -> Logger.Level {
-        guard let level = Logger.Level(rawValue: text) else {
+        let name: String = text.lowercased()
+        guard let level = Logger.Level(rawValue: name == "warn" ? "warning" : name) else {
             throw ValidationError("expected \(Logger.Level.allCases.map(\.rawValue).joined(separator: ", "))")
         }
         return level

@@ -25,7 +25,7 @@ info:
     - Every response has `Date` and `Cache-Control: no-cache`.
     - Clients other than browsers may omit `Content-Type: application/json` or send the form type, as `curl -d` does.
     - A field of a request may be `null`, which counts as leaving it out. The schemas do not repeat that. Only the
-      bounds of a `delete_range` without a `prefix` may not be `null`.
+      `by` of an increment, and the bounds of a `delete_range` without a `prefix`, may not be `null`.
     - Pages from `-allowed-origins` get CORS headers, and 204 for an `OPTIONS` preflight, which needs no access token
       and allows `Authorization`.
     - A request that takes no body discards one, but an admin request returns 400 if its body has fields.
@@ -109,7 +109,7 @@ paths:
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthorized"}
         "403": {$ref: "#/components/responses/Forbidden"}
-        "404": {$ref: "#/components/responses/LeaseNotFound"}
+        "404": {$ref: "#/components/responses/LeaseOrKeyNotFound"}
         "408": {$ref: "#/components/responses/BodyTooSlow"}
         "410": {$ref: "#/components/responses/IdempotencyKeyForgotten"}
         "412": {$ref: "#/components/responses/PreconditionFailed"}
@@ -224,6 +224,7 @@ paths:
                   message: {type: string}
                   version: {$ref: "#/components/schemas/Version"}
                   replayed: {$ref: "#/components/schemas/Replayed"}
+                  hint: {$ref: "#/components/schemas/Hint"}
               example: {success: true, message: key deleted successfully, version: 3}
         "307": {$ref: "#/components/responses/NotLeader"}
         "400": {$ref: "#/components/responses/BadRequest"}
@@ -445,6 +446,9 @@ paths:
           in: query
           description: Adds `size` and `key_size`. Needs `count_only`, and cannot be combined with `separator`.
           schema: {type: boolean, default: false}
+        - name: pages
+          in: query
+          schema: {$ref: "#/components/schemas/Pages"}
         - name: snapshot
           in: query
           description: |
@@ -542,6 +546,8 @@ paths:
                 order: {$ref: "#/components/schemas/Order"}
                 keys_only: {type: boolean, default: false}
                 count_only: {type: boolean, default: false}
+                pages:
+                  oneOf: [{$ref: "#/components/schemas/PastIndex"}, {$ref: "#/components/schemas/Pages"}]
                 snapshot: {type: boolean, default: false}
                 at:
                   description: An earlier state, as in the query of a `GET`.
@@ -565,13 +571,16 @@ paths:
       operationId: deleteRange
       tags: [keys]
       summary: Delete a range of keys, at most 1,000 at a time
+      description: An empty `start` or `end` returns 400. Leave it out for a range that is open on that side.
       parameters:
         - $ref: "#/components/parameters/Start"
         - $ref: "#/components/parameters/End"
         - $ref: "#/components/parameters/Prefix"
         - name: all
           in: query
-          description: Confirms deleting every key. Without it, an unbounded range or empty prefix returns 400.
+          description: |
+            Confirms deleting every key. Without it, an unbounded range or empty prefix returns 400. With it, any other
+            range does.
           schema: {type: boolean, default: false}
         - name: limit
           in: query
@@ -667,13 +676,7 @@ paths:
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthorized"}
         "403": {$ref: "#/components/responses/Forbidden"}
-        "404":
-          description: "`lease_not_found`, or `key_not_found` for a key to touch. Nothing was changed."
-          content:
-            application/json:
-              schema:
-                $ref: "#/components/schemas/Failure"
-                properties: {code: {enum: [lease_not_found, key_not_found]}}
+        "404": {$ref: "#/components/responses/LeaseOrKeyNotFound"}
         "408": {$ref: "#/components/responses/BodyTooSlow"}
         "409": {$ref: "#/components/responses/Conflict"}
         "410": {$ref: "#/components/responses/IdempotencyKeyForgotten"}
@@ -1123,7 +1126,7 @@ paths:
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthorized"}
         "403": {$ref: "#/components/responses/Forbidden"}
-        "404": {$ref: "#/components/responses/LeaseNotFound"}
+        "404": {$ref: "#/components/responses/LeaseOrKeyNotFound"}
         "408": {$ref: "#/components/responses/BodyTooSlow"}
         "410": {$ref: "#/components/responses/IdempotencyKeyForgotten"}
         "412": {$ref: "#/components/responses/PreconditionFailed"}
@@ -2468,9 +2471,9 @@ components:
       name: at
       in: query
       description: |
-        Reads the state at this point, without `expires_in`. Needs the right `history`, and cannot be combined with
-        `wait` or `pin`. A version up to 1,000 beyond the node's waits like `min_index`; any other that does not exist
-        yet gets 400.
+        Reads the state at this point. `expires_in` is the time that a key has left now, or 0 if that has passed. Needs
+        the right `history`, and cannot be combined with `wait`, `pin` or `pages`. A version up to 1,000 beyond the
+        node's waits like `min_index`; any other that does not exist yet gets 400.
       schema: {$ref: "#/components/schemas/Point"}
     HistoryKey:
       name: key
@@ -2632,7 +2635,7 @@ components:
                   more: {$ref: "#/components/schemas/More"}
                   next_path: {$ref: "#/components/schemas/NextPath"}
     BeforeHistory:
-      description: "`gone`: the point is before this node's history. Another node's may reach further."
+      description: "`gone`: the point, or the state of a scan, is before this node's history. Another node's may have it."
       content:
         application/json:
           schema:
@@ -2740,6 +2743,13 @@ components:
           schema:
             $ref: "#/components/schemas/Failure"
             properties: {code: {const: lease_not_found}}
+    LeaseOrKeyNotFound:
+      description: "`lease_not_found`, or `key_not_found` for a touch or `keep_ttl`. Nothing was changed."
+      content:
+        application/json:
+          schema:
+            $ref: "#/components/schemas/Failure"
+            properties: {code: {enum: [lease_not_found, key_not_found]}}
     MemberNotFound:
       description: "`member_not_found`: there is no such member."
       content:
@@ -2816,7 +2826,8 @@ components:
             code: too_large
     UnsupportedMediaType:
       description: |
-        `unsupported_media_type`: the body is compressed, or is not declared as JSON where that is required.
+        `unsupported_media_type`: the body is compressed, is a multipart form, or is not declared as JSON where that is
+        required.
       content:
         application/json:
           schema:
@@ -2908,8 +2919,8 @@ components:
     KeepTimeToLive:
       type: boolean
       description: |
-        If `true`, the key keeps its current expiry. If it has already expired, the new key is permanent; add `If-Match:
-        *` to update only an existing key.
+        If `true`, the key keeps its current expiry. If the conditions hold and the key is missing, the request returns
+        404, unless they require the key to be missing.
     ExpiresIn:
       type: integer
       description: |
@@ -3073,8 +3084,17 @@ components:
     PastIndex: {type: integer, format: int64, minimum: 0, maximum: 4611686018427387904}
     Point:
       type: string
-      description: A version, or the start of a second, given in RFC 3339 or as `@` and Unix seconds.
-      pattern: '^(0|[1-9][0-9]*|@[0-9]+|[0-9]{4}-[0-9]{2}-[0-9]{2}[Tt ][0-9:.]+([Zz]|[-+][0-9]{2}:?[0-9]{2}))$'
+      description: |
+        A version, or a time in RFC 3339 or as `@` and Unix seconds. A time with a fraction of a second returns 400 with
+        `candidates` if the keys that are read changed within that second.
+      pattern: '^(0|[1-9][0-9]*|@[0-9.]+|[0-9]{4}-[0-9]{2}-[0-9]{2}[Tt ][0-9:.]+ ?([Zz]|[-+][0-9]{2}(:?[0-9]{2})?))$'
+    Pages:
+      type: string
+      description: |
+        With `latest`, each page is a separate read. Otherwise `next_path` sets this to the first page's `index`, and
+        later pages read that state from history, for which the right `read` is enough. Cannot be combined with `at` or
+        `snapshot`.
+      pattern: '^(latest|0|[1-9][0-9]*)$'
     Revision:
       type: object
       required: [op, version]
@@ -3226,7 +3246,7 @@ components:
           description: |
             All ranges of a transaction may delete 1,000 keys in total; beyond that, it returns 413. A range full of
             recently deleted keys returns 429. In both cases nothing changes. `prefix` replaces `start_key` and
-            `end_key`.
+            `end_key`. Those may be left out, but may not be empty.
           required: [op]
           additionalProperties: false
           properties:
@@ -3234,7 +3254,7 @@ components:
             start_key: {$ref: "#/components/schemas/StartKey"}
             end_key: {$ref: "#/components/schemas/EndKey"}
             prefix: {$ref: "#/components/schemas/KeyPrefix"}
-            all: {type: boolean, default: false, description: Required to delete an unbounded range.}
+            all: {type: boolean, default: false, description: "Required to delete every key, and rejected otherwise."}
         - title: increment
           type: object
           description: A missing key counts as 0. `ttl` applies only if the key is created.
@@ -3581,8 +3601,12 @@ components:
         oldest_time: {type: string, format: date-time}
         candidates:
           type: array
-          description: With `gone`, the states that a time may stand for, because a clock was wrong.
+          description: The states that a time may stand for, because it has a fraction or a clock was wrong.
           items: {$ref: "#/components/schemas/PastIndex"}
+        next_path:
+          type: string
+          format: uri-reference
+          description: With `gone` for a page of a range, the same page with `pages=latest`.
         version:
           type: [integer, "null"]
           format: int64

@@ -8,11 +8,12 @@ from datetime import datetime, timedelta, timezone
 from unittest import mock
 
 import pytest
-from support import failure, success
+from support import PATIENCE, failure, success
 
 import vikdb
 from vikdb import txn
 from vikdb._router import Router
+from vikdb.testing import Cluster
 
 
 def test_a_get_returns_what_a_put_stored(db, key):
@@ -130,6 +131,55 @@ def test_scans_and_prefix_deletes_continue_beyond_one_page(db, key):
     assert list(db.scan(key)) == []
 
 
+@pytest.fixture(scope="module")
+def small_pages():
+    """The endpoints of a node whose pages have two keys."""
+    with Cluster(1, ["-max-range-limit", "2"]) as cluster:
+        yield cluster.endpoints
+
+
+@pytest.mark.parametrize("options, expected", [({}, "abcd"), ({"pages": "latest"}, "abc")])
+async def test_the_pages_of_a_scan_show_one_state_unless_the_latest_is_asked_for(small_pages, key, options, expected):
+    def move(old, new):
+        db.transaction(then=[txn.delete(key + old), txn.put(key + new, "")])
+
+    with vikdb.Client(small_pages, timeout=PATIENCE) as db:
+        db.transaction(then=[txn.put(key + name, "") for name in "abcd"])
+        scan = db.scan(key, **options)
+        first = next(scan)
+        move("d", "0")
+        assert "".join(entry.key[-1] for entry in [first, *scan]) == expected
+        move("0", "d")
+        async with vikdb.AsyncClient(small_pages, timeout=PATIENCE) as async_db:
+            scan = async_db.scan(key, **options)
+            first = await anext(scan)
+            move("d", "0")
+            assert first.key[-1] + "".join([entry.key[-1] async for entry in scan]) == expected
+
+
+def test_a_scan_continues_at_a_node_that_still_has_its_state(fake_node):
+    short = fake_node(success(items=[], next_path="/kv/range?start=Yg&pages=7"), failure(410, "gone"))
+    long = fake_node(success(items=[{"key": "Yg==", "version": 3}]))
+    assert [entry.key for entry in vikdb.Client([short.url, long.url], timeout=PATIENCE).scan()] == ["b"]
+    assert long.requests[0].path == "/kv/range?start=Yg&pages=7"
+
+
+def test_a_scan_whose_state_no_node_has_fails_instead_of_showing_another(fake_node):
+    gone = failure(410, "gone", error="use pages=latest", next_path="/kv/range?start=Yg&pages=latest")
+    nodes = [fake_node(success(items=[], next_path="/kv/range?start=Yg&pages=7"), gone), fake_node(gone)]
+    with pytest.raises(vikdb.Gone, match='pages="latest"$'):
+        list(vikdb.Client([node.url for node in nodes], timeout=PATIENCE).scan())
+    assert [len(node.requests) for node in nodes] == [2, 1]
+
+
+def test_the_latest_pages_are_asked_for_only_once_the_cluster_knows_the_parameter(fake_node):
+    paths = ["/kv/range?start=Yg", "/kv/range?start=Yw&pages=7&encoding=base64", ""]
+    node = fake_node(*(success(items=[], next_path=path) for path in paths))
+    list(vikdb.Client(node.url, timeout=PATIENCE).scan(pages="latest"))
+    assert ["pages" in request.path for request in node.requests] == [False, False, True]
+    assert node.requests[2].path == "/kv/range?start=Yw&pages=latest&encoding=base64"
+
+
 def test_earlier_states_can_be_read(db, key):
     first = db.put(key, "a")
     db.put(key, "b")
@@ -224,6 +274,9 @@ def test_both_clients_have_the_same_documented_methods():
         (lambda db: db.transaction(when=[txn.get("a")]), TypeError, "list of conditions"),
         (lambda db: db.transaction(when=[txn.version("a", ">=", 1)]), ValueError, "comparison"),
         (lambda db: db.scan("a", start="b"), ValueError, "either"),
+        (lambda db: db.scan(pages="newest"), ValueError, '"latest" or None'),
+        (lambda db: db.scan(pages="latest", at=0), ValueError, "leave out pages"),
+        (lambda db: db.scan(pages="latest", snapshot=True), ValueError, "leave out pages"),
         (lambda db: db.scan(5), TypeError, "str or bytes"),
         (lambda db: db.history(), ValueError, "either"),
         (lambda db: db.watch(), ValueError, "either"),

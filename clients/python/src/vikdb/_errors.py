@@ -62,7 +62,7 @@ class AccessDenied(Error):
 
 
 class Gone(Error):
-    """The cluster no longer has the changes that a watch needs, the snapshot of a scan, or an earlier state."""
+    """The cluster no longer has the changes that a watch needs, the state of a scan, or an earlier state."""
 
 
 class LockHeld(Error):

@@ -117,7 +117,10 @@ class LockQueue:
             self._is_usable = False
 
     async def _tickets_ahead(self, count: int, reverse: bool = False) -> list[Entry]:
-        scan = self._db.scan(start=self._prefix, end=self._ticket, limit=count, reverse=reverse, keys_only=True)
+        # Gone would make this waiter give up its place, and an earlier state lists tickets that have left.
+        scan = self._db.scan(
+            start=self._prefix, end=self._ticket, limit=count, reverse=reverse, keys_only=True, pages="latest"
+        )
         return [ticket async for ticket in scan]
 
     async def _evict_every(self, seconds: float) -> None:

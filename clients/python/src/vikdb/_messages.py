@@ -21,6 +21,7 @@ _ERROR_TYPES: dict[str, type[_errors.Error]] = {
 _ADVICE = {
     r"write @[0-9]+$": "pass a datetime",
     r"add initial=true$": "use a mirror",
+    r"pages=latest$": 'pages="latest"',
     r'send "Authorization: Bearer .*': "pass token= or token_file= to the client, or set VIKDB_TOKEN",
 }
 

@@ -3,8 +3,9 @@
 import contextlib
 import inspect
 import random
+import re
 from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable
-from typing import cast
+from typing import Literal, cast
 
 from . import _arguments as arguments
 from . import txn
@@ -21,6 +22,8 @@ from ._types import Entry, Revision, parse_entry, parse_key, parse_revision
 HISTORY_SEARCH_TIME = 4.0
 HISTORY_SEARCH_INTERVAL = 10.0
 MAX_MEMBERS = 15
+# In a `next_path`, the version of the scan's first page.
+_PAGES_VERSION = re.compile(r"(?<=[?&]pages=)[0-9]+")
 
 
 class Operations:
@@ -189,21 +192,29 @@ class Operations:
         limit: int | None = None,
         reverse: bool = False,
         keys_only: bool = False,
+        pages: Literal["latest"] | None = None,
         snapshot: bool = False,
         at: Point | None = None,
         stale: bool = False,
     ) -> AsyncGenerator[Entry, None]:
         """Yields entries in the byte order of their keys, and fetches them a page at a time.
 
+        All pages show the state that the first one saw. Raises Gone if no node's history still has that state.
+
         Args:
             prefix: Only the keys with this prefix. Alternatively, those from `start` up to, but not including, `end`.
             limit: The most entries to yield.
             keys_only: Leave the values empty.
-            snapshot: Make all pages show the same state. Raises Gone if the node has dropped it meanwhile.
+            pages: With "latest", each page shows the newest state instead, and so needs no history.
+            snapshot: Have one node pin the state, which needs no history. Raises Gone if it has dropped the pin.
             at: As in `get`, and so is `stale`.
         """
         if prefix is not None and (start is not None or end is not None):
             raise ValueError("pass either prefix, or start and end")
+        if pages not in (None, "latest"):
+            raise ValueError(f'pages must be "latest" or None, not {pages!r}')
+        if pages and (snapshot or at is not None):
+            raise ValueError("at and snapshot choose the state of all pages, so leave out pages")
         bounds = {"prefix": prefix, "start": start, "end": end}
         path = arguments.target(
             "/kv/range",
@@ -216,7 +227,7 @@ class Operations:
             consistency=_consistency(stale),
             **{name: arguments.to_bytes(bound, name) for name, bound in bounds.items() if bound is not None},
         )
-        return self._scan(path, limit, reads_past=at is not None)
+        return self._scan(path, limit, reads_past=at is not None, wants_latest=pages == "latest")
 
     def history(
         self,
@@ -266,13 +277,14 @@ class Operations:
     async def _send(self, request: Request) -> Json:
         return (await self._router.send(request)).fields
 
-    async def _scan(self, path: str, limit: int | None, reads_past: bool) -> AsyncGenerator[Entry, None]:
+    async def _scan(
+        self, path: str, limit: int | None, reads_past: bool, wants_latest: bool
+    ) -> AsyncGenerator[Entry, None]:
         count = 0
         turn = None
         while path:
-            response = await self._router.send(
-                Request("GET", path, reads_past=reads_past or turn is not None, turn=turn)
-            )
+            may_be_gone = reads_past or turn is not None or _PAGES_VERSION.search(path) is not None
+            response = await self._router.send(Request("GET", path, reads_past=may_be_gone, turn=turn))
             page = response.fields
             for item in page["items"]:
                 yield parse_entry(item)
@@ -280,6 +292,9 @@ class Operations:
                 if count == limit:
                     return
             path = page.get("next_path", "")
+            if wants_latest:
+                # Nodes of 0.10.0 reject `pages`, so it is sent only once the cluster has offered it.
+                path = _PAGES_VERSION.sub("latest", path)
             # Only the node that has pinned a snapshot can continue it.
             turn = response.turn if "&pin=" in path else None
 

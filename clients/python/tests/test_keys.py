@@ -8,7 +8,7 @@ from datetime import datetime, timedelta, timezone
 from unittest import mock
 
 import pytest
-from support import PATIENCE, failure, success
+from support import PATIENCE, eventually, failure, success
 
 import vikdb
 from vikdb import txn
@@ -189,6 +189,31 @@ def test_earlier_states_can_be_read(db, key):
     assert [revision.value for revision in db.history(key)] == [None, b"b", b"a"]
     assert [revision.value for revision in db.history(key, since=first, at=deletion - 1)] == [b"b"]
     assert next(db.history(key)).time.tzinfo is not None
+
+
+def test_a_time_within_the_second_of_a_change_is_rejected_with_the_versions_to_choose_from(db, key):
+    version = db.put(key, "a")
+    second = next(db.history(key)).time
+    within = second.replace(microsecond=1).astimezone(timezone(timedelta(hours=1)))
+    assert db.get(key, at=second) is None
+    assert db.get(key + "/unchanged", at=within) is None
+    for read in (
+        lambda: db.get(key, at=within),
+        lambda: list(db.scan(key, at=within)),
+        lambda: list(db.history(key, since=within)),
+        lambda: list(db.history(key, at=within)),
+    ):
+        with pytest.raises(vikdb.Error, match=f"{version} for the state after") as caught:
+            read()
+        assert caught.value.code == "bad_request"
+
+
+def test_a_key_with_a_ttl_is_not_permanent_in_an_earlier_state(db, key):
+    version = db.transaction(then=[txn.put(key + "a", "", ttl=1), txn.put(key + "b", "", ttl=3600)]).version
+    eventually(lambda: db.get(key + "a") is None)
+    expired, live = db.scan(key, at=version)
+    assert expired.expires_in == db.get(key + "a", at=version).expires_in == 0
+    assert 0 < live.expires_in <= 3600
 
 
 def test_history_comes_from_the_node_that_has_most_of_it(fake_node):

@@ -101,7 +101,7 @@ def point(moment: Point | None, name: str) -> str | None:
         return str(integer(moment, f"{name}, unless it is a datetime,"))
     if moment.utcoffset() is None:
         raise ValueError(f"{name} needs a time zone: use datetime.now(timezone.utc), or call astimezone()")
-    return moment.astimezone(timezone.utc).strftime("%Y-%m-%dT%H:%M:%SZ")
+    return moment.astimezone(timezone.utc).isoformat().replace("+00:00", "Z")
 
 
 def key_or_prefix(key: Data | None, prefix: Data | None) -> dict[str, bytes]:

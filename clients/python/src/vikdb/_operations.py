@@ -38,8 +38,9 @@ class Operations:
         """Reads a key. Returns None if it does not exist.
 
         Args:
-            at: A version, or a datetime with a time zone, at which to read it. A time stands for the start of its
-                second, so it does not see the writes made during that second.
+            at: A version, or a datetime with a time zone, at which to read it. Writes are dated to the second, so a
+                time with microseconds raises Error if the key changed within that second. The message names the
+                versions to choose from.
             stale: Read one node's state, which needs no majority but may be out of date.
         """
         name = arguments.key_bytes(key)
@@ -241,7 +242,7 @@ class Operations:
 
         Args:
             since: Only the changes after this version or time. Raises Gone if no node's history reaches that far.
-                As in `get`, a time stands for the start of its second.
+                A time is treated as in `get`.
             at: Only the changes up to this version or time.
         """
         keys = arguments.key_or_prefix(key, prefix)

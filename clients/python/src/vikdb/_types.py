@@ -16,7 +16,7 @@ class Entry:
         key: Bytes that are not UTF-8 appear as surrogates, as in file names. Every method accepts such a key.
         version: That of the write that stored the value. Versions grow with every write to the cluster.
         lease: The id of the lease that the key is attached to.
-        expires_in: The seconds that the key had left when it was read.
+        expires_in: The seconds that the key had left when it was read. In an earlier state, 0 if they have passed.
     """
 
     key: str

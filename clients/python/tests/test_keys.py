@@ -87,6 +87,18 @@ def test_a_ttl_is_set_kept_and_extended(db, key):
         db.touch(key + "/missing", 60, version=None)
 
 
+def test_keep_ttl_creates_a_key_only_if_the_condition_requires_it_to_be_missing(db, key):
+    with pytest.raises(vikdb.KeyNotFound):
+        db.put(key, "", keep_ttl=True)
+    with pytest.raises(vikdb.KeyNotFound):
+        db.transaction(then=[txn.put(key + "a", ""), txn.put(key, "", keep_ttl=True)])
+    with pytest.raises(vikdb.ConditionFailed):
+        db.put(key, "", keep_ttl=True, if_exists=True)
+    assert list(db.scan(key)) == []
+    db.put(key + "a", "", keep_ttl=True, if_version=0)
+    assert db.transaction(when=[txn.absent(key)], then=[txn.put(key, "", keep_ttl=True)])
+
+
 def test_writes_with_the_same_idempotency_key_are_applied_once(db, key):
     assert db.increment(key, 5, idempotency_key=key + " %") == 5
     assert db.increment(key, 5, idempotency_key=key + " %") == 5
@@ -295,6 +307,12 @@ def test_both_clients_have_the_same_documented_methods():
         (lambda db: db.get("a", at=datetime(2026, 1, 1)), ValueError, "time zone"),
         (lambda db: db.increment("a", 0.5), TypeError, "int"),
         (lambda db: db.delete_prefix(""), ValueError, "every key"),
+        (lambda db: db.delete_prefix(None), TypeError, "str or bytes"),
+        (lambda db: txn.delete_prefix(""), ValueError, "every key"),
+        (lambda db: txn.delete_range("", "b"), ValueError, "must not be empty"),
+        (lambda db: txn.delete_range("a", ""), ValueError, "must not be empty"),
+        (lambda db: txn.delete_range(None, "b"), TypeError, "str or bytes"),
+        (lambda db: txn.delete_range("a", None), TypeError, "str or bytes"),
         (lambda db: db.transaction(then=txn.get("a")), TypeError, "list of operations"),
         (lambda db: db.transaction(when=[txn.get("a")]), TypeError, "list of conditions"),
         (lambda db: db.transaction(when=[txn.version("a", ">=", 1)]), ValueError, "comparison"),
@@ -347,6 +365,20 @@ def test_an_update_starts_over_instead_of_overwriting_another_write(db, key, ini
     assert result.text == "theirs mine"
     assert db.get(key) == result
     assert db.get(key).expires_in > 3000
+
+
+def test_the_result_of_an_update_has_the_keys_ttl(db, key):
+    db.put(key, "a", ttl=3600)
+    assert db.update(key, lambda entry: "b").expires_in > 0
+
+
+def test_an_update_tells_its_function_that_the_key_has_gone_meanwhile(db, key):
+    def rewrite(entry):
+        db.delete(key)
+        return "kept" if entry else "created"
+
+    db.put(key, "a", ttl=3600)
+    assert db.update(key, rewrite).text == "created"
 
 
 async def test_concurrent_updates_lose_nothing(async_db, key):

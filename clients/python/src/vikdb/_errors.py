@@ -46,7 +46,7 @@ class ConditionFailed(Error):
 
 
 class KeyNotFound(Error):
-    """The key of a touch does not exist."""
+    """The key of a touch, or of a put with `keep_ttl`, does not exist."""
 
 
 class LeaseNotFound(Error):

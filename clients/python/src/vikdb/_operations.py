@@ -5,6 +5,7 @@ import inspect
 import random
 import re
 from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable
+from dataclasses import replace
 from typing import Literal, cast
 
 from . import _arguments as arguments
@@ -68,7 +69,8 @@ class Operations:
         Args:
             ttl: Delete the key after this time.
             lease: Delete the key when the lease with this id ends.
-            keep_ttl: Keep the key's current expiry, which a put otherwise clears.
+            keep_ttl: Keep the key's current expiry, which a put otherwise clears. Raises KeyNotFound if the key is
+                missing, unless the condition requires that.
             if_version: Raise ConditionFailed unless the key has this version. A missing key has version 0. None
                 means no condition, so do not pass on a `current_version` without `or 0`; or use `update`.
             if_exists: Raise ConditionFailed unless the key exists (True) or is missing (False).
@@ -108,7 +110,7 @@ class Operations:
                 # Writers that collided must not all return together.
                 await router.runtime.sleep(random.uniform(0, backoff.next()) / 4)
             else:
-                return Entry(name, value, version, entry.lease if entry else None)
+                return replace(entry, value=value, version=version) if entry else Entry(name, value, version)
 
     async def delete(
         self,

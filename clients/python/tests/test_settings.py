@@ -40,6 +40,15 @@ def test_invalid_endpoints_are_explained(endpoints, advice):
     assert "hunter2" not in str(caught.value)
 
 
+@pytest.mark.parametrize("client", [vikdb.Client, vikdb.AsyncClient])
+def test_an_empty_endpoints_variable_is_an_error_and_only_an_unset_one_means_localhost(monkeypatch, client):
+    assert "http://localhost:8080" in repr(client())
+    monkeypatch.setenv("VIKDB_ENDPOINTS", "")
+    with pytest.raises(ValueError, match="VIKDB_ENDPOINTS is empty"):
+        client()
+    assert "http://localhost:1" in repr(client("localhost:1"))
+
+
 def test_endpoints_come_from_the_environment_unless_they_are_given(monkeypatch):
     monkeypatch.setenv("VIKDB_ENDPOINTS", "localhost:1, HTTP://[::1]:2/,\r\n")
     assert repr(vikdb.Client()) == "Client(['http://localhost:1', 'http://[::1]:2'])"

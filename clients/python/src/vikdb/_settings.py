@@ -98,7 +98,7 @@ class Settings:
 
 
 def endpoints_in(variable: str | None) -> list[Endpoint]:
-    """Where this value of VIKDB_ENDPOINTS leads; nowhere if it is invalid."""
+    """Where this value of VIKDB_ENDPOINTS may lead a program, which may take an empty one for unset."""
     try:
         return _parse_endpoints(variable or _DEFAULT_ENDPOINT)
     except ValueError:
@@ -115,7 +115,10 @@ def _is_in_environment(endpoints: list[Endpoint]) -> bool:
 
 def _parse_endpoints(urls: str | Iterable[str] | None) -> list[Endpoint]:
     if urls is None:
-        urls = _variable("VIKDB_ENDPOINTS") or _DEFAULT_ENDPOINT
+        urls = os.environ.get("VIKDB_ENDPOINTS", _DEFAULT_ENDPOINT)
+        # A script has probably failed to fill it in, and does not mean this machine.
+        if not urls.strip():
+            raise ValueError(f"VIKDB_ENDPOINTS is empty: list the nodes in it, or unset it to use {_DEFAULT_ENDPOINT}")
     if isinstance(urls, str):
         urls = [url for url in urls.split(",") if url.strip()]
     endpoints = list(dict.fromkeys(map(Endpoint.parse, urls)))

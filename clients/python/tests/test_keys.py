@@ -66,6 +66,21 @@ def test_a_failed_condition_changes_nothing_and_names_the_current_version(db, ke
         db.put(key, "c", if_exists=True)
 
 
+def test_the_current_version_of_a_missing_key_is_still_a_condition_when_it_is_passed_on(db, key):
+    with pytest.raises(vikdb.ConditionFailed) as caught:
+        db.put(key, "mine", if_exists=True)
+    missing = caught.value.current_version
+    db.put(key, "theirs")
+    with pytest.raises(vikdb.ConditionFailed):
+        db.put(key, "mine", if_version=missing)
+    with pytest.raises(vikdb.ConditionFailed):
+        db.delete(key, if_version=missing)
+    with pytest.raises(vikdb.Error):
+        db.touch(key, 60, version=missing)
+    assert missing == 0
+    assert (db.get(key).text, db.get(key).expires_in) == ("theirs", None)
+
+
 def test_an_error_can_be_passed_to_another_process(db, key):
     version = db.put(key, "a")
     with pytest.raises(vikdb.ConditionFailed) as caught:

@@ -36,12 +36,11 @@ class ConditionFailed(Error):
     """The condition of a write did not hold.
 
     Attributes:
-        current_version: The key's version; None if it did not exist. Beware that `if_version=None` means no condition:
-            retry with `if_version=error.current_version or 0`, or use `update`.
+        current_version: The key's version; 0 if it did not exist.
         current_lease: The key's lease, if it had one.
     """
 
-    current_version: int | None = None
+    current_version: int = 0
     current_lease: int | None = None
 
 

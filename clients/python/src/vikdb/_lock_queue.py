@@ -101,8 +101,8 @@ class LockQueue:
             return None if result.results[0].is_omitted else result.results[0].entry
         return None
 
-    def _holder(self, version: int | None, lease: int | None) -> Entry:
-        if version is None:
+    def _holder(self, version: int, lease: int | None) -> Entry:
+        if not version:
             raise Error("a failed condition did not name the key's version")
         return Entry(key_text(self._lock), b"", version, lease)
 

@@ -112,7 +112,7 @@ class Response:
             return _errors.AccessDenied(message, code=self.code)
         error = _ERROR_TYPES.get(self.code or "", _errors.Error)(message, code=self.code)
         if isinstance(error, _errors.ConditionFailed):
-            error.current_version = self.fields.get("version")
+            error.current_version = self.fields.get("version") or 0
             error.current_lease = self.fields.get("lease")
         return error
 

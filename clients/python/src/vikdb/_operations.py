@@ -71,8 +71,7 @@ class Operations:
             lease: Delete the key when the lease with this id ends.
             keep_ttl: Keep the key's current expiry, which a put otherwise clears. Raises KeyNotFound if the key is
                 missing, unless the condition requires that.
-            if_version: Raise ConditionFailed unless the key has this version. A missing key has version 0. None
-                means no condition, so do not pass on a `current_version` without `or 0`; or use `update`.
+            if_version: Raise ConditionFailed unless the key has this version. A missing key has version 0.
             if_exists: Raise ConditionFailed unless the key exists (True) or is missing (False).
             idempotency_key: Apply the write once, even if another call or process repeats it with this key.
         """

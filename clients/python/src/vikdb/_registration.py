@@ -64,7 +64,7 @@ class RegistrationRecipe(LeaseRecipe):
             try:
                 version = await self.db.put(self._key, self._value, lease=lease, if_version=if_version)
             except ConditionFailed as error:
-                if_version = error.current_version or 0
+                if_version = error.current_version
                 is_on_earlier_lease = error.current_lease != lease and error.current_lease in self._leases
                 if not is_on_earlier_lease:
                     return if_version

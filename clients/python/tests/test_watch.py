@@ -33,6 +33,40 @@ def test_a_watch_tells_why_a_key_went_away(db, key):
     assert [(change.kind, change.key[-1]) for change in changes] == [("delete", "a"), ("put", "b"), ("lease", "b")]
 
 
+def test_a_watch_begins_with_the_call(db, key):
+    db.put(key, "before")
+    changes = db.watch(key, timeout=PATIENCE)
+    version = db.put(key, "after")
+    assert next(changes).version == version
+
+
+async def test_an_async_watch_begins_with_its_block(async_db, key):
+    await async_db.put(key, "before")
+    async with async_db.watch(key, timeout=PATIENCE) as changes:
+        version = await async_db.put(key, "after")
+        assert (await anext(changes)).version == version
+
+
+async def test_a_watch_that_cannot_begin_fails_before_its_block(fake_node):
+    node = fake_node(failure(403, "forbidden"))
+    with pytest.raises(vikdb.AccessDenied):
+        vikdb.Client(node.url, timeout=PATIENCE).watch("a")
+    with pytest.raises(vikdb.AccessDenied):
+        async with vikdb.AsyncClient(node.url, timeout=PATIENCE).watch("a"):
+            pass
+
+
+async def test_a_watch_that_is_cancelled_while_it_begins_leaves_no_task(fake_node):
+    node = fake_node(Reply(200, [], hangs=True))
+    tasks_before = asyncio.all_tasks()
+    changes = vikdb.AsyncClient(node.url, timeout=PATIENCE).watch("a")
+    entering = asyncio.create_task(changes.__aenter__())
+    await asyncio.to_thread(eventually, lambda: node.requests)
+    entering.cancel()
+    await asyncio.wait([entering])
+    assert asyncio.all_tasks() == tasks_before
+
+
 async def test_resuming_never_skips_the_rest_of_a_transaction(async_db, key):
     version = (await async_db.transaction(then=[txn.put(key + "a", ""), txn.put(key + "b", "")])).version
     await async_db.put(key + "c", "")

@@ -54,7 +54,10 @@ class AsyncClient(Operations):
         after: int | str | None = None,
         timeout: Duration | None = None,
     ) -> AsyncWatch:
-        """See `Client.watch`. A wait that is cancelled, as by `asyncio.wait_for`, loses nothing either."""
+        """See `Client.watch`. A wait that is cancelled, as by `asyncio.wait_for`, loses nothing either.
+
+        Without `after`, it begins when its `async with` block or its iteration does.
+        """
         return AsyncWatch(self._session.effective, key, prefix, after, timeout)
 
     def lock(

@@ -131,8 +131,8 @@ class Client:
         change, or was restored. `mirror` recovers from both.
 
         Args:
-            after: The version of a recent write, or the `position` of a change. By default the watch begins when you
-                ask for its first change.
+            after: The version of a recent write, or the `position` of a change. By default the watch begins with this
+                call, which then waits for a node.
             timeout: Raise TimeoutError after waiting this long for a change. You can then go on, and miss nothing.
                 Until a node has accepted the watch, the client's own timeout applies instead.
         """

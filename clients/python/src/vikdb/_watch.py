@@ -11,7 +11,7 @@ import socket
 import time
 import types
 from collections import deque
-from collections.abc import AsyncGenerator, Coroutine, Generator
+from collections.abc import AsyncGenerator, Callable, Coroutine, Generator
 from dataclasses import dataclass
 from typing import Any
 
@@ -48,6 +48,10 @@ class _Feed:
     def must_wait(self) -> bool:
         return not (self.changes or self.failure or self.is_closed)
 
+    @property
+    def awaits_position(self) -> bool:
+        return self.must_wait and not self.reader.has_position
+
     async def fill(self) -> None:
         """Reads one line, and any changes that have arrived with it."""
         try:
@@ -65,7 +69,11 @@ class _Feed:
 
     def time_left(self, began: float) -> float:
         """A watch that timed out before it had begun would miss the changes until the next call."""
-        return began + self.timeout - now() if self.reader.has_begun else math.inf
+        return began + self.timeout - now() if self.reader.has_begun and self.reader.has_position else math.inf
+
+    def check_position(self) -> None:
+        if self.failure and not self.reader.has_position:
+            raise self.failure
 
     def timeout_error(self) -> TimeoutError:
         return TimeoutError(f"no change within {self.timeout:g} s")
@@ -125,17 +133,15 @@ class Watch(Generator[Change, None, None]):
         self._is_reading = False
         self._feed = _Feed(session.router.branch(runtime=_SuspendingRuntime()), key, prefix, after, timeout)
         session.track(self)
+        try:
+            self._read_while(lambda: self._feed.awaits_position)
+            self._feed.check_position()
+        except BaseException:
+            self._stop()
+            raise
 
     def send(self, value: None) -> Change:
-        if self._is_reading:
-            raise ValueError("another thread is already reading this watch")
-        try:
-            self._is_reading = True
-            self._wait()
-        finally:
-            self._is_reading = False
-            if self._feed.is_closed:
-                self._stop()
+        self._read_while(lambda: self._feed.must_wait)
         if change := self._feed.take():
             return change
         raise StopIteration
@@ -168,9 +174,20 @@ class Watch(Generator[Change, None, None]):
                 filling.close()
             self._feed.reader.close()
 
-    def _wait(self) -> None:
+    def _read_while(self, must_wait: Callable[[], bool]) -> None:
+        if self._is_reading:
+            raise ValueError("another thread is already reading this watch")
+        try:
+            self._is_reading = True
+            self._wait(must_wait)
+        finally:
+            self._is_reading = False
+            if self._feed.is_closed:
+                self._stop()
+
+    def _wait(self, must_wait: Callable[[], bool]) -> None:
         began = now()
-        while self._feed.must_wait:
+        while must_wait():
             if self._pause is None or self._pause.wait(min(self._feed.time_left(began), CLOSE_CHECK_INTERVAL)):
                 self._resume()
             elif self._feed.time_left(began) <= 0:
@@ -199,15 +216,7 @@ class AsyncWatch(AsyncGenerator[Change, None]):
         session.track(self)
 
     async def asend(self, value: None) -> Change:
-        began = now()
-        while self._feed.must_wait:
-            if self._filling is None or self._filling.done():
-                self._filling = asyncio.create_task(self._feed.fill(), name="vikdb")
-            rest = self._feed.time_left(began)
-            # Unlike awaiting the task, `wait` does not pass a cancellation on to it.
-            done, _ = await asyncio.wait([self._filling], timeout=None if rest == math.inf else max(rest, 0))
-            if not done and self._feed.must_wait:
-                raise self._feed.timeout_error()
+        await self._read_while(lambda: self._feed.must_wait)
         if change := self._feed.take():
             return change
         raise StopAsyncIteration
@@ -225,6 +234,12 @@ class AsyncWatch(AsyncGenerator[Change, None]):
     close = aclose
 
     async def __aenter__(self) -> "AsyncWatch":
+        try:
+            await self._read_while(lambda: self._feed.awaits_position)
+            self._feed.check_position()
+        except BaseException:
+            await self.aclose()
+            raise
         return self
 
     async def __aexit__(self, *exception: object) -> None:
@@ -234,6 +249,17 @@ class AsyncWatch(AsyncGenerator[Change, None]):
         # `__init__` may have rejected an argument.
         if hasattr(self, "_feed"):
             self._stop()
+
+    async def _read_while(self, must_wait: Callable[[], bool]) -> None:
+        began = now()
+        while must_wait():
+            if self._filling is None or self._filling.done():
+                self._filling = asyncio.create_task(self._feed.fill(), name="vikdb")
+            rest = self._feed.time_left(began)
+            # Unlike awaiting the task, `wait` does not pass a cancellation on to it.
+            done, _ = await asyncio.wait([self._filling], timeout=None if rest == math.inf else max(rest, 0))
+            if not done and must_wait():
+                raise self._feed.timeout_error()
 
     def _stop(self) -> None:
         self._feed.is_closed = True

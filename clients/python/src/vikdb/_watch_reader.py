@@ -67,6 +67,10 @@ class WatchReader:
         self._lines = deque[bytes]()
         self._partial_line = bytearray()
 
+    @property
+    def has_position(self) -> bool:
+        return self._position is not None
+
     async def next_line(self) -> Json:
         return self._note(await self._receive())
 

@@ -1,5 +1,7 @@
+import contextlib
+
 import pytest
-from support import PATIENCE, cli, eventually, failure, restore, success
+from support import PATIENCE, cli, eventually, failure, relay, restore, success
 
 import vikdb
 from vikdb.testing import Cluster
@@ -27,6 +29,31 @@ def test_a_successor_keeps_the_key_when_its_predecessor_leaves(db, key):
     with db.register(key, "new", ttl=600):
         predecessor.__exit__(None, None, None)
         assert db.get(key).text == "new"
+
+
+async def test_a_permanent_key_is_neither_overwritten_nor_deleted(db, async_db, key):
+    version = db.put(key, "settings")
+    with pytest.raises(vikdb.ConditionFailed, match="permanent") as caught, db.register(key, "up"):
+        pass
+    with pytest.raises(vikdb.ConditionFailed, match="permanent"):
+        await async_db.register(key, "up").start()
+    assert caught.value.current_version == version
+    assert db.get(key) == vikdb.Entry(key, b"settings", version)
+
+
+@pytest.mark.parametrize("ttl, remaining", [(None, ["theirs"]), (3600, [])])
+def test_a_key_that_is_written_just_before_the_put_is_replaced_only_if_it_expires(
+    cluster, db, key, fake_node, ttl, remaining
+):
+    def respond(request):
+        if request.command == "PUT" and db.get(key) is None:
+            db.put(key, "theirs", ttl=ttl)
+        return relay(request, cluster.leader().url)
+
+    outcome = pytest.raises(vikdb.ConditionFailed) if remaining else contextlib.nullcontext()
+    with vikdb.Client(fake_node(respond).url, timeout=PATIENCE) as client, outcome, client.register(key, "up", ttl=600):
+        assert db.get(key).text == "up"
+    assert [entry.text for entry in db.scan(key)] == remaining
 
 
 def test_entering_fails_if_the_key_cannot_be_stored(fake_node):

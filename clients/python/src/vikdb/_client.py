@@ -166,6 +166,8 @@ class Client:
         If this process dies, the key stays for at most `ttl`. It is stored again if it is deleted or its lease is lost,
         but not when someone else overwrites it. The token must allow reading and writing it. If it loses a right later,
         the client warns and keeps trying.
+
+        It replaces an existing key that has a lease or a TTL, and raises ConditionFailed for a permanent one.
         """
         session = self._session.effective
         return Registration(RegistrationRecipe(session, key, value, ttl), session.background)

@@ -3,6 +3,7 @@
 import asyncio
 
 from ._arguments import Data, Duration, key_bytes, key_text, to_bytes
+from ._clock import now
 from ._errors import ConditionFailed, Error, LeaseNotFound
 from ._keeper import LeaseKeeper
 from ._lease import LeaseRecipe
@@ -20,11 +21,11 @@ class RegistrationRecipe(LeaseRecipe):
         self._key = key_text(key_bytes(key))
         self._value = to_bytes(value, "the value")
         self._leases: set[int] = set()
+        self._replaced_version = 0
         self._warning = WarnOnce(f"{self._key!r} may be missing until it can be stored again")
 
     async def run(self) -> None:
-        # A token that may only write could store the key once, but neither notice its loss nor store it again.
-        await self.db.get(self._key)
+        self._replaced_version = await self._replaceable_version()
         backoff = Backoff()
         while True:
             try:
@@ -42,7 +43,7 @@ class RegistrationRecipe(LeaseRecipe):
         backoff = Backoff()
         while True:
             try:
-                version = await self._store(keeper.id)
+                version = await (self._store_again(keeper.id) if self.is_ready else self._store_first(keeper.id))
                 self.mark_ready()
                 entry: Entry | None = Entry(self._key, self._value, version)
                 while entry:
@@ -54,12 +55,35 @@ class RegistrationRecipe(LeaseRecipe):
                 self._warning.warn(error)
                 await asyncio.sleep(backoff.next())
 
-    async def _store(self, lease: int) -> int:
+    async def _replaceable_version(self) -> int:
+        """A key becomes permanent only with a new version, so a put on this condition replaces no such key."""
+        entry = await self.db.get(self._key)
+        if entry and entry.lease is None and entry.expires_in is None:
+            error = ConditionFailed(
+                f"{self._key!r} is a permanent key, which a registration would overwrite and later delete: "
+                "choose another key, or delete this one first",
+                code="precondition_failed",
+            )
+            error.current_version = entry.version
+            raise error
+        return entry.version if entry else 0
+
+    async def _store_first(self, lease: int) -> int:
+        deadline = now() + self.router.timeout
+        while True:
+            try:
+                return await self.db.put(self._key, self._value, lease=lease, if_version=self._replaced_version)
+            except ConditionFailed:
+                if now() >= deadline:
+                    raise
+            self._replaced_version = await self._replaceable_version()
+
+    async def _store_again(self, lease: int) -> int:
         """Returns the version that the key has afterwards.
 
         Only the first put replaces someone else's value, or two processes would overwrite each other for ever.
         """
-        if_version = 0 if self.is_ready else None
+        if_version = 0
         while True:
             try:
                 version = await self.db.put(self._key, self._value, lease=lease, if_version=if_version)

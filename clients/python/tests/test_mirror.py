@@ -2,6 +2,7 @@ import asyncio
 import base64
 import pickle
 import threading
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from support import HANG_UP, PATIENCE, Reply, eventually, failure
@@ -64,6 +65,26 @@ async def test_wait_reports_each_change_once_even_if_it_came_earlier(async_db, k
         assert await mirror.wait(0)
         assert not await mirror.wait(0)
         assert await mirror.wait(since=empty)
+
+
+def test_a_threads_wait_does_not_use_up_a_change_for_another(db, key):
+    with db.mirror(key) as mirror, ThreadPoolExecutor(1) as other:
+        other.submit(mirror.snapshot).result()
+        for value in "ab":
+            db.put(key, value)
+            assert mirror.wait(PATIENCE)
+            assert other.submit(mirror.wait, 0).result()
+            assert not other.submit(mirror.wait, 0).result()
+
+
+async def test_a_tasks_wait_does_not_use_up_a_change_for_another(async_db, key):
+    async with async_db.mirror(key) as mirror:
+        mirror.snapshot()
+        await async_db.put(key, "a")
+        assert await asyncio.create_task(mirror.wait(PATIENCE))
+        assert await mirror.wait(0)
+        # A loop that uses a new task for each wait must not spin.
+        assert not await asyncio.create_task(mirror.wait(0))
 
 
 def test_an_interrupted_reload_is_never_shown_and_begins_again(fake_node):

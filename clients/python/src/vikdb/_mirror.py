@@ -6,6 +6,7 @@ import functools
 import inspect
 import threading
 from collections.abc import Callable
+from weakref import WeakKeyDictionary
 
 from ._arguments import Data, Duration, key_text, seconds, to_bytes
 from ._clock import now
@@ -29,6 +30,8 @@ class MirrorRecipe(Recipe):
             raise TypeError(f"on_change must be a function that takes a snapshot, not {type(on_change).__name__}")
         self.on_change = on_change
         self.state = Snapshot()
+        # What each thread or task last waited for, so that one cannot use up the news of another.
+        self.baselines = WeakKeyDictionary[object, Snapshot]()
         self.confirmed_at = 0.0
         self.is_closed = False
         self._prefix = to_bytes(prefix, "prefix")
@@ -77,12 +80,23 @@ class MirrorRecipe(Recipe):
         self.mark_ready()
 
 
+def _current_reader() -> object:
+    try:
+        task = asyncio.current_task()
+    except RuntimeError:
+        task = None
+    return task or threading.current_thread()
+
+
 class _MirrorView(Host[MirrorRecipe]):
-    _last_awaited: Snapshot
+    # Where a new thread or task begins. It may continue a loop, since `asyncio.wait_for` can use a task for each wait.
+    _last_awaited = Snapshot()
 
     def snapshot(self) -> Snapshot:
         """The newest state. It never shows part of a transaction, or of a reload after an outage."""
         self._check_open()
+        # Others may wait between this read and the reader's first wait.
+        self._own_baseline()
         return self._recipe.state
 
     @property
@@ -106,7 +120,10 @@ class _MirrorView(Host[MirrorRecipe]):
         self._check_open()
         if not isinstance(since, Snapshot | None):
             raise TypeError(f"since must be a snapshot, not {type(since).__name__}")
-        return self._last_awaited if since is None else since
+        return self._own_baseline() if since is None else since
+
+    def _own_baseline(self) -> Snapshot:
+        return self._recipe.baselines.setdefault(_current_reader(), self._last_awaited)
 
     @property
     def _is_over(self) -> bool:
@@ -119,8 +136,8 @@ class _MirrorView(Host[MirrorRecipe]):
         logger.exception("on_change of %s has failed, and is called again at the next change", self._recipe.name)
 
     def _take_news(self, baseline: Snapshot) -> bool:
-        self._last_awaited = self.snapshot()
-        return self._last_awaited is not baseline
+        state = self._last_awaited = self._recipe.baselines[_current_reader()] = self.snapshot()
+        return state is not baseline
 
 
 class Mirror(_MirrorView, ThreadHost[MirrorRecipe]):
@@ -183,8 +200,8 @@ class Mirror(_MirrorView, ThreadHost[MirrorRecipe]):
     def wait(self, timeout: Duration | None = None, *, since: Snapshot | None = None) -> bool:
         """Waits for a change. Returns False if there was none within the timeout.
 
-        A change since the previous `wait` returned counts too, so a loop misses none. If several loops wait, each must
-        pass the snapshot that it last handled as `since`.
+        A change since the previous `wait` of this thread or task counts too, so a loop misses none. To compare with
+        another state, pass its snapshot as `since`.
         """
         baseline = self._baseline(since)
         limit = None if timeout is None else seconds(timeout, "timeout")

@@ -23,7 +23,7 @@ export class FolderActions {
     constructor(on) {
         required('show-deleted').addEventListener('click', () => showDeletedKeys(this.#prefix, on.historyChosen));
         required('undo').addEventListener('click', () => offerUndo(this.#prefix, on.written));
-        required('export').addEventListener('click', () => this.#run(exportKeys, 'Could not export the keys'));
+        required('export').addEventListener('click', () => this.#run(exportKeys, 'Nothing was exported'));
         required('delete-folder').addEventListener('click',
             () => this.#run(deleteKeys, 'Not all keys may have been deleted').then(on.written));
     }
@@ -39,21 +39,32 @@ export class FolderActions {
     }
 
     /**
-     * @param {(prefix: Uint8Array) => Promise<string>} action returns what to tell the user
+     * @param {(prefix: Uint8Array) => Promise<string | null>} action returns what to tell the user, unless it has
      * @param {string} trouble
      */
     async #run(action, trouble) {
         if (this.#isBusy) return;
         this.#isBusy = true;
         try {
-            notify(notice, await action(this.#prefix));
+            const result = await action(this.#prefix);
+            if (result !== null) notify(notice, result);
         } catch (failure) {
             if (!(failure instanceof Failure)) throw failure;
-            warn(notice, `${trouble}: ${failure.message}.`);
+            report(failure, trouble);
         } finally {
             this.#isBusy = false;
         }
     }
+}
+
+/**
+ * @param {Failure} failure
+ * @param {string} trouble
+ */
+function report({ code, message }, trouble) {
+    // The node's own advice is about parameters, which the user cannot set here.
+    const cause = code === 'gone' ? 'the node dropped the state that was being read. Try again' : message;
+    warn(notice, `${trouble}: ${cause}.`);
 }
 
 /**
@@ -92,7 +103,13 @@ async function exportKeys(prefix) {
 /** @param {Uint8Array} prefix */
 async function deleteKeys(prefix) {
     let [total, deleted] = [0, 0];
-    for await (const page of pages(prefix, 'count_only=true')) total += page.count;
+    try {
+        for await (const page of pages(prefix, 'count_only=true')) total += page.count;
+    } catch (failure) {
+        if (!(failure instanceof Failure)) throw failure;
+        report(failure, 'Nothing was deleted');
+        return null;
+    }
     if (total === 0) return 'There are no keys to delete.';
     if (!confirm(`Delete ${count(total, 'key')} starting with ${escaped(prefix)}?`)) return '';
     /** @type {number | undefined} */

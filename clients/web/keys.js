@@ -124,11 +124,11 @@ export class KeyList {
             let page = await read(path);
             // A page before the last can be empty if the node skipped many deleted keys.
             while (page.more && page.items.length + page.prefixes.length === 0) {
-                page = await read(relative(page.next_path));
+                page = await read(nextPath(page));
             }
             // A reload must not shorten the list on a node with small pages.
             while (page.more && exceedsRangeLimit(limit) && page.items.length + page.prefixes.length < limit) {
-                const next = await read(relative(page.next_path));
+                const next = await read(nextPath(page));
                 const items = [...page.items, ...next.items];
                 page = { ...next, index: page.index, items, prefixes: [...page.prefixes, ...next.prefixes] };
             }
@@ -160,7 +160,7 @@ export class KeyList {
             { key: fromBase64(key), text: preview(value), state }));
         items.push(...page.prefixes.map((prefix) => folderItem(fromBase64(prefix))));
         items.sort((one, other) => comesBefore(one.key, other.key) ? -1 : 1);
-        this.#next = page.more ? relative(page.next_path) : null;
+        this.#next = page.more ? nextPath(page) : null;
         this.#end = page.more ? fromBase64(page.next) : null;
         byId('more').hidden = !page.more;
         this.#isUncertain = isStale();
@@ -183,5 +183,8 @@ export class KeyList {
 
 const folderItem = (key) => ({ key, text: 'folder', isFolder: true });
 
-/** The node's paths start at its root, which may be behind a proxy's prefix. */
-const relative = (path) => path.replace(/^\//, '');
+/**
+ * The node's paths start at its root, which may be behind a proxy's prefix. The list ignores changes beyond its loaded
+ * pages, so the next must show the latest state. If the path has no `pages`, some nodes may still reject that.
+ */
+const nextPath = (page) => page.next_path.replace(/^\//, '').replace(/&pages=\d+/, '&pages=latest');

@@ -28,6 +28,7 @@ import history
 import layout
 import leases
 import links
+import pages
 import tokens
 import undo
 import values
@@ -395,9 +396,9 @@ def check(options, page, cluster):
         report(page, survives_its_node, cluster)
         report(page, fits_a_phone, cluster, options.images)
     page.browser.resize(*DESKTOP)
-    for step in cross_site.STEPS + editor.STEPS + values.STEPS + undo.STEPS:
+    for step in cross_site.STEPS + editor.STEPS + pages.STEPS + values.STEPS + undo.STEPS:
         report(page, step, cluster)
-    for prefix in ("editor", "undo", "values"):
+    for prefix in ("editor", "pages", "undo", "values"):
         target = f"/kv/range?prefix={prefix}/"
         while target:
             target = json.loads(cluster.wait_for_leader().request("DELETE", target)).get("next_path")

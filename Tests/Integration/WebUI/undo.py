@@ -4,6 +4,7 @@ import json
 import shlex
 import time
 from collections import Counter
+from datetime import datetime, timedelta, timezone
 from functools import partial
 from pathlib import Path
 
@@ -12,6 +13,7 @@ from helpers import eventually, expect, get, path, patiently, put, wait_until_se
 from history import current_index
 
 CASES = Path(__file__).parents[2] / "Fixtures/Undo/cases.json"
+RFC_3339 = "%Y-%m-%dT%H:%M:%S%z"
 
 # Replaces the response to one request whose URL contains `part`, after letting `skipped` of them pass.
 MOCK = """
@@ -310,7 +312,7 @@ def explains_a_point_that_the_node_rejects(page, _):
     show_plan(page, "1767000000", "That version is in the future.")
 
 
-def accepts_the_points_of_the_command(page, _):
+def accepts_the_ages_of_the_command(page, _):
     open_dialog(page, "undo/points/")
     page.browser.run("""
         const original = fetch;
@@ -322,11 +324,40 @@ def accepts_the_points_of_the_command(page, _):
     for text, age in (("1h30m", 5400), ("1w", 604_800), ("15 m", 900)):
         page.browser.type("#undo-since", text + ENTER)
         expect(abs(time.time() - age - page.browser.run("return Date.parse(since) / 1000 || 0")) < 30, True)
-    for text, point in (("@1767000000", "2025-12-29T09:20:00.000Z"),
-                        ("2026-03-01T12:00:00+0000", "2026-03-01T12:00:00+00:00"),
-                        ("2026-03-01 12:00:00 -0530", "2026-03-01 12:00:00-05:30")):
-        page.browser.type("#undo-since", text + ENTER)
-        expect(page.browser.run("return since"), point)
+
+
+def change_in_a_second_of_its_own(node, key):
+    """Returns that second."""
+    def latest_time():
+        return datetime.strptime(json.loads(node.request("GET", f"/history?key={key}"))["items"][0]["time"], RFC_3339)
+
+    put(node, key.encode(), b"old")
+    first = latest_time()
+    eventually(lambda: put(node, key.encode(), b"%d" % time.monotonic_ns()) or latest_time() > first, True)
+    return latest_time()
+
+
+def an_age_is_rounded_down_to_its_second(page, _):
+    script = """
+        return import(arguments[0]).then(({ pointOf }) => {
+            const { now } = Date;
+            Date.now = () => 1767000060750;
+            const point = pointOf('1m');
+            Date.now = now;
+            return point;
+        });
+    """
+    expect(page.browser.run(script, f"{page.url}/point.js"), "2025-12-29T09:20:00.000Z")
+
+
+def a_time_may_have_any_zone_and_keeps_its_fraction(page, cluster):
+    second = change_in_a_second_of_its_own(cluster.nodes[0], "undo/times/key")
+    open_dialog(page, "undo/times/")
+    local = second.astimezone(timezone(timedelta(hours=1))).strftime("%Y-%m-%d %H:%M:%S")
+    for start, zone in [(local, "+01"), (local, " +0100"), (local, "+01:00"), (f"@{second.timestamp():.0f}", "")]:
+        show_plan(page, f"{start}.25{zone}", "for the start of that second")
+        expect(page.is_seen("#history-action"), False)
+        show_plan(page, start + zone)
 
 
 def a_listing_that_loses_its_history_says_so(page, cluster):
@@ -383,6 +414,7 @@ STEPS = [
     a_rejected_undo_has_changed_nothing, continues_without_history, lists_the_latest_changes,
     says_that_later_changes_were_passed_over,
     finds_the_latest_of_many_old_changes, the_search_for_changes_is_limited, rejects_a_time_before_the_cluster_began,
-    explains_a_point_that_the_node_rejects, accepts_the_points_of_the_command,
+    explains_a_point_that_the_node_rejects, accepts_the_ages_of_the_command,
+    an_age_is_rounded_down_to_its_second, a_time_may_have_any_zone_and_keeps_its_fraction,
     a_listing_that_loses_its_history_says_so, works_with_a_small_range_limit,
 ]

@@ -122,7 +122,7 @@ export class Editor {
             this.#expiry.show(key, { version: this.#version });
             this.#formerExpiry = null;
             byId('ttl').value = '';
-            this.#save();
+            this.#save(false);
         });
     }
 
@@ -217,7 +217,7 @@ export class Editor {
         }
     }
 
-    async #save() {
+    async #save(keepsExpiry = true) {
         let key;
         let value;
         try {
@@ -235,11 +235,13 @@ export class Editor {
         }
         // The user may keep typing while the request is in flight.
         const text = byId('value').value;
-        const { state, canExpire } = this.#expiry;
-        // A plain put would make the key permanent, and a lock would then never be released.
+        const { state } = this.#expiry;
         const ttl = this.#version === null ? byId('ttl').value.trim() : '';
         const former = ttl ? { ttl: Number(ttl) } : byId('key').value === this.#formerName ? this.#formerExpiry : null;
-        const body = { value: toBase64(value), keep_ttl: canExpire || undefined, ...former };
+        // A plain put would make the key permanent, and a lock would then never be released. Even a key that was opened
+        // without a TTL may have one now, since a touch keeps its version.
+        const lifetime = keepsExpiry && this.#version !== null ? { keep_ttl: true } : former;
+        const body = { value: toBase64(value), ...lifetime };
         const restored = former && { expires_in: former.ttl, lease: former.lease };
         await this.#send('PUT', key, body, ({ version }) => {
             [this.#before, this.#bytes, this.#shown] = [value, value, text];

@@ -1,6 +1,9 @@
-"""Checks where the editor opens."""
+"""Checks where the editor opens, and that it makes no key permanent by accident."""
+import json
+
 from browser import ENTER
-from helpers import eventually, expect, put
+from helpers import eventually, expect, get, path, put
+from undo import write
 
 PHONE = (360, 780)
 DESKTOP = (1280, 1170)
@@ -38,4 +41,37 @@ def shows_a_tapped_value_on_a_phone(page, _):
     page.browser.type("#prefix", ENTER)
 
 
-STEPS = [begins_a_new_key_in_the_open_folder, shows_a_tapped_value_on_a_phone]
+def seconds_left(node, key):
+    return json.loads(node.request("GET", path(key))).get("expires_in", 0)
+
+
+def saving_keeps_a_ttl_that_was_set_after_the_key_was_opened(page, cluster):
+    node = cluster.nodes[0]
+    put(node, b"editor/touched", b"old")
+    page.open_key("editor/touched")
+    write(node, b"editor/", [{"key": "touched", "value": None, "touch": True, "ttl": 9000}])
+    page.save("new")
+    expect(seconds_left(node, b"editor/touched") > 0, True)
+    page.browser.click("#close")
+
+
+def a_key_that_has_gone_comes_back_only_on_request_and_with_its_ttl(page, cluster):
+    node = cluster.nodes[0]
+    write(node, b"editor/", [{"key": "session", "value": "old", "ttl": 9000}])
+    page.open_key("editor/session")
+    node.request("DELETE", path(b"editor/session") + "?forward=true")
+    page.save("new", "the key was deleted")
+    expect(get(node, b"editor/session"), None)
+    page.press("#notice", "Show stored value")
+    page.press("#notice", "Keep mine")
+    page.wait("#notice", "Saved.")
+    expect(seconds_left(node, b"editor/session") > 0, True)
+    page.browser.click("#close")
+    page.browser.type("#prefix", ENTER)
+
+
+STEPS = [
+    begins_a_new_key_in_the_open_folder, shows_a_tapped_value_on_a_phone,
+    saving_keeps_a_ttl_that_was_set_after_the_key_was_opened,
+    a_key_that_has_gone_comes_back_only_on_request_and_with_its_ttl,
+]

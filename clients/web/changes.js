@@ -117,8 +117,8 @@ export class Changes {
 
 function rowOf({ id, op, key, value, lease, expires_in, ...state }) {
     const row = element('li');
-    row.title = [history(state), lease && `lease ${lease}`, expires_in && `TTL ${timeToLive(expires_in)}`]
-        .filter(Boolean).join(', ');
+    const ttl = expires_in !== undefined && `TTL ${timeToLive(expires_in)}`;
+    row.title = [history(state), lease && `lease ${lease}`, ttl].filter(Boolean).join(', ');
     row.append(element('span', op), element('span', escaped(fromBase64(key))),
         element('span', op === 'put' ? preview(value) : ''), element('span', id));
     return row;

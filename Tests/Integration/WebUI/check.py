@@ -371,7 +371,8 @@ def check(options, page, cluster):
     with Load(cluster.nodes):
         steps = [shows_cluster, writes_keys, loses_no_change, keeps_bytes, turns_pages, follows_changes,
                  transfers_leadership, changes_members, needs_no_mouse, leases.shows_expiry,
-                 leases.saving_keeps_expiry, leases.undoing_a_delete_restores_expiry, leases.increments_and_touches]
+                 leases.saving_keeps_expiry, leases.undoing_a_delete_restores_expiry, leases.increments_and_touches,
+                 leases.a_change_without_time_left_is_not_shown_as_permanent]
         for step in steps:
             report(page, step, cluster)
         report(page, leases.shows_lock_holders, cluster, options.images)

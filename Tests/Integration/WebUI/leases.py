@@ -158,6 +158,20 @@ def undoing_a_delete_restores_expiry(page, cluster):
     node.request("DELETE", f"/lease/{lease}")
 
 
+def a_change_without_time_left_is_not_shown_as_permanent(page, _):
+    change = {"op": "put", "key": encoded(b"expiry/over"), "value": "", "expires_in": 0}
+    page.browser.run("""
+        const original = fetch;
+        window.fetch = async (url, options) =>
+            url.startsWith('kv/watch') ? new Response(`${JSON.stringify(arguments[0])}\\n`) : original(url, options);
+    """, {"type": "change", "id": 1, "changes": [change]})
+    page.browser.click("#follow")
+    page.wait("#changes", "expiry/over")
+    expect(page.browser.run("return document.querySelector('#changes li').title"), "TTL 0 s")
+    page.browser.click("#follow")
+    page.load()
+
+
 def shows_lock_holders(page, cluster, images):
     node = cluster.nodes[0]
     holder, waiter, service, other = grant(node, 600), grant(node, 600), grant(node), grant(node)

@@ -192,9 +192,11 @@ func must[T any](value T, err error) T {
 }
 
 func main() {
-	endpoints := os.Getenv("VIKDB_ENDPOINTS")
-	if endpoints == "" {
+	endpoints, isSet := os.LookupEnv("VIKDB_ENDPOINTS")
+	if !isSet {
 		endpoints = "http://localhost:8080,http://localhost:8082,http://localhost:8084"
+	} else if strings.TrimSpace(endpoints) == "" {
+		log.Fatal("VIKDB_ENDPOINTS is empty")
 	}
 	db := &VikDB{Endpoints: strings.Split(endpoints, ","), Token: os.Getenv("VIKDB_TOKEN")}
 

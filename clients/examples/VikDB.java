@@ -6,6 +6,8 @@ import java.net.URLEncoder;
 import java.net.http.HttpClient;
 import java.net.http.HttpRequest;
 import java.net.http.HttpResponse;
+import java.nio.file.Files;
+import java.nio.file.Path;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
@@ -13,12 +15,12 @@ import java.util.Optional;
 import java.util.Scanner;
 import java.util.UUID;
 import java.util.concurrent.ExecutionException;
-import java.util.concurrent.Executors;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
 import java.util.concurrent.atomic.AtomicLong;
 import java.util.function.Consumer;
 import java.util.function.Function;
+import java.util.regex.Pattern;
 
 /**
  * A small VikDB client for Java 17 or later. Several threads may share it. Copy the class without
@@ -34,6 +36,13 @@ public final class VikDB {
 
   /** How long a node waits for a folder to change. */
   private static final int POLL_SECONDS = 10;
+
+  /** A node would ignore any other header, such as a misspelt condition, and write in any case. */
+  private static final List<String> PUT_HEADERS =
+      List.of("If-Match", "If-None-Match", "Idempotency-Key");
+
+  /** A proxy that compresses turns "7" into W/"7" or "7-gzip", which no write matches. */
+  private static final Pattern ETAG = Pattern.compile("(?:W/)?\"(\\d+)(?:[-;][a-z]+)?\"");
 
   /** A key's value, and its version for a condition. */
   public record Entry(String value, String etag) {}
@@ -63,16 +72,17 @@ public final class VikDB {
       throw new IOException("GET " + key + ": 404 " + response.body().strip());
     }
     var etag =
-        response
-            .headers()
-            .firstValue("ETag")
-            .orElseThrow(() -> new IOException("a proxy has dropped the ETag"));
+        originalETag(response)
+            .orElseThrow(() -> new IOException("a proxy has dropped or replaced the ETag"));
     return Optional.of(new Entry(response.body(), etag));
   }
 
   /** Returns false if the condition, such as {@code Map.of("If-Match", etag)}, does not hold. */
   public boolean put(String key, String value, Map<String, String> condition)
       throws IOException, InterruptedException {
+    if (!PUT_HEADERS.containsAll(condition.keySet())) {
+      throw new IllegalArgumentException("the condition may have only " + PUT_HEADERS);
+    }
     return write(encode(key), value, condition);
   }
 
@@ -103,25 +113,31 @@ public final class VikDB {
 
   /**
    * Calls {@code onChange} with a JSON object of all keys and values in a folder such as {@code
-   * config/}, now and after each change, until the thread is interrupted.
+   * config/}, now and after each change, until the thread is interrupted. Repeats a call that
+   * throws an exception.
    */
   public void follow(String folder, Consumer<String> onChange) throws InterruptedException {
     var path = encode(folder.replaceFirst("/$", "")) + "/?wait=" + POLL_SECONDS;
     Map<String, String> condition = Map.of();
     while (true) {
-      Optional<String> etag = Optional.empty();
       try {
         var response = send("GET", path, condition, "", POLL_SECONDS, 304);
-        etag = response.headers().firstValue("ETag");
         if (response.statusCode() == 200) {
-          condition = etag.map(tag -> Map.of("If-None-Match", tag)).orElse(Map.of());
+          // If the call fails, it may have applied part of the state, so any state must be
+          // delivered again.
+          condition = Map.of();
           onChange.accept(response.body().strip());
         }
-      } catch (IOException error) {
-        System.err.println(error.getMessage());
+        var etag = originalETag(response);
+        if (etag.isPresent()) {
+          condition = Map.of("If-None-Match", etag.get());
+          continue;
+        }
+      } catch (IOException | RuntimeException error) {
+        error.printStackTrace();
       }
       // Without an ETag, or after an error, the next request would return at once.
-      Thread.sleep(etag.isPresent() ? 0 : 1000);
+      Thread.sleep(1000);
     }
   }
 
@@ -179,27 +195,57 @@ public final class VikDB {
     return URLEncoder.encode(key, UTF_8).replace("+", "%20");
   }
 
+  private static Optional<String> originalETag(HttpResponse<?> response) {
+    var match = ETAG.matcher(response.headers().firstValue("ETag").orElse(""));
+    return match.matches() ? Optional.of('"' + match.group(1) + '"') : Optional.empty();
+  }
+
+  private static String tokenFromEnvironment() throws IOException {
+    var token = System.getenv().getOrDefault("VIKDB_TOKEN", "");
+    var file = System.getenv().getOrDefault("VIKDB_TOKEN_FILE", "");
+    if (file.isEmpty()) {
+      return token.strip();
+    }
+    if (!token.isEmpty()) {
+      System.err.println("VIKDB_TOKEN_FILE has no effect, because VIKDB_TOKEN is set too");
+      return token.strip();
+    }
+    var content = Files.readString(Path.of(file)).strip();
+    if (content.isEmpty()) {
+      throw new IOException("the file in VIKDB_TOKEN_FILE is empty");
+    }
+    return content;
+  }
+
   public static void main(String[] arguments) throws IOException, InterruptedException {
     var local = "http://localhost:8080,http://localhost:8082,http://localhost:8084";
-    var endpoints = List.of(System.getenv().getOrDefault("VIKDB_ENDPOINTS", local).split(","));
-    var db = new VikDB(endpoints, System.getenv().getOrDefault("VIKDB_TOKEN", ""));
+    var endpoints = System.getenv().getOrDefault("VIKDB_ENDPOINTS", local);
+    if (endpoints.isBlank()) {
+      throw new IllegalArgumentException("VIKDB_ENDPOINTS is empty");
+    }
+    var db = new VikDB(List.of(endpoints.split(",")), tokenFromEnvironment());
 
     db.put("demo/java", "hello", Map.of());
     System.out.println("demo/java: " + db.get("demo/java").orElseThrow().value());
 
-    var follower = Executors.newSingleThreadExecutor();
+    // Unlike an executor's task, a thread prints the error that ends it.
+    var follower =
+        new Thread(
+            () -> {
+              try {
+                db.follow("demo/", state -> System.out.println("folder: " + state));
+              } catch (InterruptedException expected) {
+                // The program is ending.
+              }
+            });
+    follower.start();
     try (var lines = new Scanner(System.in)) {
-      follower.submit(
-          () -> {
-            db.follow("demo/", state -> System.out.println("folder: " + state));
-            return null;
-          });
       for (; lines.hasNextLine(); lines.nextLine()) {
         var count = db.update("demo/counter", old -> "" + (Long.parseLong(old.orElse("0")) + 1));
         System.out.println("counter: " + count);
       }
     } finally {
-      follower.shutdownNow();
+      follower.interrupt();
     }
   }
 }

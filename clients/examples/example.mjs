@@ -5,6 +5,7 @@
 
 import { Buffer } from "node:buffer";
 import { randomUUID } from "node:crypto";
+import { readFileSync } from "node:fs";
 import process from "node:process";
 import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -15,8 +16,22 @@ const ATTEMPT_MS = 3_000;
 const RETRY_MS = 30_000;
 /** How long a node waits for a folder to change. */
 const POLL_SECONDS = 10;
+/** The headers that `put` accepts. A node would ignore a misspelt condition, and write in any case. */
+const PUT_HEADERS = ["If-Match", "If-None-Match", "Idempotency-Key"];
 
 /** @typedef {{ status: number, body: string, etag: string | null }} Reply */
+
+/** Rejects what `encodeURIComponent` would turn into a key such as "undefined". @param {unknown} key */
+function encode(key) {
+    if (typeof key !== "string") throw new TypeError(`the key must be a string, not ${typeof key}`);
+    return encodeURIComponent(key);
+}
+
+/** A proxy that compresses turns `"7"` into `W/"7"` or `"7-gzip"`, which no write matches. @param {Headers} headers */
+function originalETag(headers) {
+    const match = headers.get("ETag")?.match(/^(?:W\/)?"(\d+)(?:[-;][a-z]+)?"$/);
+    return match ? `"${match[1]}"` : null;
+}
 
 export class VikDB {
     #endpoints;
@@ -32,13 +47,13 @@ export class VikDB {
 
     /** Returns null if the key is missing. @param {string} key */
     async get(key) {
-        const reply = await this.#send("GET", encodeURIComponent(key), {}, [200, 404]);
+        const reply = await this.#send("GET", encode(key), {}, [200, 404]);
         if (reply.status === 404) {
             // A wrong URL gets 404 too.
             if (reply.body.includes('"key_not_found"')) return null;
             throw new Error(`GET ${key}: 404 ${reply.body.trim()}`);
         }
-        if (reply.etag === null) throw new Error("a proxy has dropped the ETag");
+        if (reply.etag === null) throw new Error("a proxy has dropped or replaced the ETag");
         return { value: reply.body, etag: reply.etag };
     }
 
@@ -46,8 +61,11 @@ export class VikDB {
      * Returns false if the condition, such as `{ "If-Match": etag }`, does not hold.
      * @param {string} key @param {string} value @param {Record<string, string>} [condition]
      */
-    put(key, value, condition = {}) {
-        return this.#write(encodeURIComponent(key), value, condition);
+    async put(key, value, condition = {}) {
+        if (condition?.constructor !== Object || Object.keys(condition).some((name) => !PUT_HEADERS.includes(name))) {
+            throw new TypeError(`the condition must be a plain object with only ${PUT_HEADERS.join(", ")}`);
+        }
+        return await this.#write(encode(key), value, condition);
     }
 
     /**
@@ -60,33 +78,43 @@ export class VikDB {
             const value = await change(entry ? entry.value : null);
             /** @type {Record<string, string>} */
             const condition = entry ? { "If-Match": entry.etag } : { "If-None-Match": "*" };
-            if (await this.#write(`${encodeURIComponent(key)}?keep_ttl=true`, value, condition)) return value;
+            if (await this.#write(`${encode(key)}?keep_ttl=true`, value, condition)) return value;
         }
     }
 
     /**
      * Calls `onChange` with all keys and values in a folder such as `config/`, now and after each change.
-     * It never returns.
-     * @param {string} folder @param {(state: Record<string, string>) => void} onChange
+     * It waits for each call, repeats one that fails, and never returns.
+     * @param {string} folder @param {(state: Record<string, string>) => unknown} onChange
      */
     async follow(folder, onChange) {
-        const path = `${encodeURIComponent(folder.replace(/\/$/, ""))}/?wait=${POLL_SECONDS}`;
+        const path = `${encode(folder.replace(/\/$/, ""))}/?wait=${POLL_SECONDS}`;
         /** @type {Record<string, string>} */
         let condition = {};
         while (true) {
-            const reply = await this.#send("GET", path, condition, [200, 304], undefined, POLL_SECONDS * 1000)
-                .catch((error) => console.error(error.message));
-            if (reply?.status === 200) {
-                condition = reply.etag ? { "If-None-Match": reply.etag } : {};
-                onChange(JSON.parse(reply.body));
+            try {
+                const reply = await this.#send("GET", path, condition, [200, 304], undefined, POLL_SECONDS * 1000);
+                if (reply.status === 200) {
+                    // If the call fails, it may have applied part of the state, so any state must be delivered again.
+                    condition = {};
+                    await onChange(JSON.parse(reply.body));
+                }
+                if (reply.etag) {
+                    condition = { "If-None-Match": reply.etag };
+                    continue;
+                }
+            } catch (error) {
+                console.error(error);
             }
             // Without an ETag, or after an error, the next request would return at once.
-            await sleep(reply?.etag ? 0 : 1000);
+            await sleep(1000);
         }
     }
 
     /** @param {string} path @param {string} value @param {Record<string, string>} condition */
     async #write(path, value, condition) {
+        // fetch would store an object as "[object Object]", and undefined as an empty value.
+        if (typeof value !== "string") throw new TypeError(`the value must be a string, not ${typeof value}`);
         // All attempts have the same idempotency key, so the cluster applies only one of them.
         const headers = { "Idempotency-Key": randomUUID(), ...condition };
         const reply = await this.#send("PUT", path, headers, [200, 412], value);
@@ -117,7 +145,7 @@ export class VikDB {
                 });
                 text = Buffer.from(await response.arrayBuffer()).toString(); // text() would drop a byte order mark
                 status = response.status;
-                if (expected.includes(status)) return { status, body: text, etag: response.headers.get("ETag") };
+                if (expected.includes(status)) return { status, body: text, etag: originalETag(response.headers) };
                 if (status === 429) pause = Number(response.headers.get("Retry-After")) || 1;
             } catch (error) {
                 text = String(/** @type {Error} */ (error).cause ?? error);
@@ -136,14 +164,24 @@ export class VikDB {
     }
 }
 
-const endpoints = process.env.VIKDB_ENDPOINTS || "http://localhost:8080,http://localhost:8082,http://localhost:8084";
-const db = new VikDB(endpoints.split(","), process.env.VIKDB_TOKEN);
+function tokenFromEnvironment() {
+    const { VIKDB_TOKEN: token, VIKDB_TOKEN_FILE: file } = process.env;
+    if (token && file) console.error("VIKDB_TOKEN_FILE has no effect, because VIKDB_TOKEN is set too");
+    if (token || !file) return token?.trim();
+    const content = readFileSync(file, "utf8").trim();
+    if (!content) throw new Error("the file in VIKDB_TOKEN_FILE is empty");
+    return content;
+}
+
+const endpoints = process.env.VIKDB_ENDPOINTS ?? "http://localhost:8080,http://localhost:8082,http://localhost:8084";
+if (!endpoints.trim()) throw new Error("VIKDB_ENDPOINTS is empty");
+const db = new VikDB(endpoints.split(","), tokenFromEnvironment());
 
 await db.put("demo/node", "hello");
 console.log("demo/node:", (await db.get("demo/node"))?.value);
 
 db.follow("demo/", (state) => console.log("folder:", JSON.stringify(state)));
 for await (const _ of createInterface({ input: process.stdin })) {
-    console.log("counter:", await db.update("demo/counter", (value) => `${Number(value ?? 0) + 1}`));
+    console.log("counter:", await db.update("demo/counter", (value) => `${BigInt(value ?? 0) + 1n}`));
 }
 process.exit();

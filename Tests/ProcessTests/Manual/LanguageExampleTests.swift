@@ -100,5 +100,214 @@ extension ProcessTests {
             for program in programs { #expect(try program.wait() == .code(0)) }
             for name in Self.commands.keys { #expect(lines(name + ".out").first == "demo/\(name): hello") }
         }
+
+        /// Copies an example to the shell's directory, and returns the command that runs it.
+        ///
+        /// - Parameters:
+        ///   - port: replaces the default endpoints.
+        ///   - code: replaces the demo after it has made the client `db`.
+        private static func prepare(
+            _ name: String, to shell: CommandShell, at port: Int, running code: String? = nil
+        ) throws -> String {
+            let goRun = "env GOCACHE=$PWD/cache GOPATH=$PWD/go go run"
+            let examples: [String: (file: String, demo: String, end: String, command: String)] = [
+                "node": ("example.mjs", #"await db.put("demo/"#, "\nprocess.exit();", "node"),
+                "java": ("VikDB.java", #"db.put("demo/"#, "\n}}", "java"),
+                "go": ("example.go", #"must(db.Put("demo/"#, "\n_ = bufio.ScanLines\n}", goRun),
+            ]
+            let example = try #require(examples[name])
+            var text = TextFile.read(Repository.root + "/clients/examples/" + example.file)
+                .replacing(/localhost:808\d/, with: "127.0.0.1:\(port)")
+            if let code {
+                let demo = try #require(text.firstRange(of: example.demo))
+                text = String(text[..<demo.lowerBound]) + code + example.end
+            }
+            TextFile.write(text, to: shell.path(example.file))
+            return "timeout 100 \(example.command) \(example.file)"
+        }
+
+        /// Runs code with a client of a new node. The output ends with the node's keys and values.
+        private static func run(_ name: String, _ code: String) throws -> Finished {
+            let node = try SingleNode()
+            let shell = CommandShell(node)
+            defer { extendLifetime((node, shell)) }
+            let command = try prepare(name, to: shell, at: node.process.apiPort, running: code)
+            return try shell.run("env -u VIKDB_ENDPOINTS \(command) && vikdb scan")
+        }
+
+        @Test func nodeFollowWaitsForEachCall() throws {
+            let code = """
+                await db.put("config/mode", "old");
+                await db.follow("config/", async ({ "config/mode": mode }) => {
+                    if (mode === "old") {
+                        await db.put("config/mode", "new");
+                        await sleep(1000);
+                    }
+                    console.log(mode);
+                    if (mode === "new") process.exit();
+                });
+                """
+            let run = try Self.run("node", code)
+            #expect(run.output == "old\nnew\nconfig/mode\tnew\n", "\(run.errors)")
+        }
+
+        private static let failingFollowers: [String: String] = [
+            "node": """
+            let calls = 0;
+            await db.follow("config/", async (state) => {
+                if (++calls === 1) throw new Error("cannot reload");
+                console.log(JSON.stringify(state));
+                process.exit();
+            });
+            """,
+            "java": """
+            var calls = new AtomicLong();
+            db.follow("config/", state -> {
+                if (calls.incrementAndGet() == 1) throw new IllegalStateException("cannot reload");
+                System.out.println(state);
+                System.exit(0);
+            });
+            """,
+        ]
+
+        @Test(arguments: ["node", "java"]) func followReportsAndRepeatsACallThatFails(name: String) throws {
+            let code = try #require(Self.failingFollowers[name])
+            let run = try Self.run(name, code)
+            #expect(run.output == "{}\n" && run.errors.contains("cannot reload"), "\(run.output)\(run.errors)")
+        }
+
+        @Test func nodeRejectsKeysValuesAndConditionsOfTheWrongKind() throws {
+            let code = """
+                await db.put("k", "old");
+                for (const call of [
+                    () => db.put("k", { a: 1 }),
+                    () => db.put("k"),
+                    () => db.put(undefined, "new"),
+                    () => db.put("k", "new", { ttl: 1 }),
+                    () => db.put("k", "new", 60),
+                    () => db.put("k", "new", new Headers({ "If-None-Match": "*" })),
+                    () => db.update("k", () => {}),
+                    () => db.get(undefined),
+                ]) await call().then(() => console.log(`accepted ${call}`), (error) => console.log(error.name));
+                """
+            let run = try Self.run("node", code)
+            #expect(run.output == String(repeating: "TypeError\n", count: 8) + "k\told\n", "\(run.errors)")
+        }
+
+        @Test func javaRejectsAConditionThatItDoesNotKnow() throws {
+            let code = """
+                try {
+                    db.put("k", "new", Map.of("ttl", "1"));
+                } catch (IllegalArgumentException error) {
+                    System.out.println("rejected");
+                }
+                """
+            let run = try Self.run("java", code)
+            #expect(run.output == "rejected\n", "\(run.errors)")
+        }
+
+        /// Each deletes the key between the read and the write of an update, as its expiry might.
+        private static let interruptedUpdates: [String: String] = [
+            "node": """
+            await db.put("k", "old");
+            await db.update("k", async (value) => {
+                if (value) await fetch(`${endpoints.split(",")[0]}/raw/k`, { method: "DELETE" });
+                return value ?? "missing";
+            });
+            """,
+            "java": """
+            db.put("k", "old", Map.of());
+            var delete = HttpRequest.newBuilder(URI.create(db.endpoints.get(0) + "/raw/k")).DELETE().build();
+            db.update("k", value -> {
+                if (value.isPresent()) db.http.sendAsync(delete, HttpResponse.BodyHandlers.discarding()).join();
+                return value.orElse("missing");
+            });
+            """,
+            "go": """
+            must(db.Put("k", "old", nil))
+            must(db.Update("k", func(entry Entry) string {
+                if entry.ETag == "" {
+                    return "missing"
+                }
+                must(httpClient.Do(must(http.NewRequest("DELETE", db.Endpoints[0]+"/raw/k", nil))))
+                return entry.Value
+            }))
+            """,
+        ]
+
+        @Test(arguments: ["node", "java", "go"]) func updateStartsOverIfTheKeyDisappears(name: String) throws {
+            let code = try #require(Self.interruptedUpdates[name])
+            let run = try Self.run(name, code)
+            #expect(run.output == "k\tmissing\n", "\(run.errors)")
+        }
+
+        /// nginx changes the tags as compression does, but also for a client that does not ask for it.
+        @Test(.needs(.nginx), arguments: ["node", "java"], [#"W/"$1""#, #""$1-gzip""#])
+        func updateAndFollowWorkBehindAProxyThatChangesTags(name: String, tag: String) throws {
+            let node = try SingleNode()
+            let shell = CommandShell(node)
+            defer { extendLifetime((node, shell)) }
+            let port = Ports.take()
+            let configuration = #"""
+                pid nginx.pid; daemon off; master_process off;
+                events {}
+                http {
+                    access_log off;
+                    client_body_temp_path tmp; proxy_temp_path tmp; fastcgi_temp_path tmp;
+                    uwsgi_temp_path tmp; scgi_temp_path tmp;
+                    map $upstream_http_etag $tag { '~(\d+)' '\#(tag)'; }
+                    server {
+                        listen 127.0.0.1:\#(port);
+                        proxy_hide_header ETag;
+                        add_header ETag $tag;
+                        location / { proxy_pass http://127.0.0.1:\#(node.process.apiPort); }
+                    }
+                }
+                """#
+            TextFile.write(configuration, to: shell.path("nginx.conf"))
+            let proxy = try shell.start("nginx", "exec nginx -p $PWD -e error.log -c nginx.conf")
+            defer { proxy.kill() }
+            let command = try Self.prepare(name, to: shell, at: port)
+            // The program retries until nginx listens. A state that is printed twice shows that `follow` does not wait.
+            let script = """
+                vikdb put demo/counter 1 >/dev/null
+                { timeout 100 sh -c 'until grep -qs ^folder: out; do sleep 0.1; done'; sleep 1; echo; } |
+                    env -u VIKDB_ENDPOINTS \(command) >out
+                uniq -d out; grep ^counter: out
+                """
+            let run = try shell.run(script)
+            #expect(run.output == "counter: 2\n", "\(run.errors)\(proxy.errors)")
+        }
+
+        @Test(arguments: ["node", "java"]) func tokenComesFromItsVariableOrElseFromItsFile(name: String) throws {
+            let secured = try SecuredCluster()
+            let shell = CommandShell(endpoints: secured.endpoints)
+            defer { extendLifetime((secured, shell)) }
+            let command = try Self.prepare(name, to: shell, at: secured.cluster.nodes[0].apiPort)
+            let script = """
+                export VIKDB_TOKEN_FILE=\(secured.rootTokenFile)
+                vikdb token create admin -allow admin -timeout 1m >right
+                vikdb token mode enforce >/dev/null
+                echo admin.wrong >wrong; : >empty
+                try() { env "$@" \(command) >/dev/null && echo accepted || echo failed; }
+                try VIKDB_TOKEN_FILE=right
+                try VIKDB_TOKEN_FILE=right VIKDB_TOKEN=
+                try VIKDB_TOKEN_FILE=wrong VIKDB_TOKEN=$(cat right)
+                try VIKDB_TOKEN_FILE=empty
+                """
+            let run = try shell.run(script)
+            #expect(run.output == "accepted\naccepted\naccepted\nfailed\n", "\(run.errors)")
+            #expect(run.errors.contains("VIKDB_TOKEN_FILE has no effect"), "\(run.errors)")
+            #expect(run.errors.contains("VIKDB_TOKEN_FILE is empty"), "\(run.errors)")
+        }
+
+        @Test(arguments: ["node", "java", "go"]) func emptyEndpointsAreAnError(name: String) throws {
+            let node = try SingleNode()
+            let shell = CommandShell(node)
+            defer { extendLifetime((node, shell)) }
+            let command = try Self.prepare(name, to: shell, at: node.process.apiPort)
+            let run = try shell.run("VIKDB_ENDPOINTS= \(command) || vikdb scan -count")
+            #expect(run.output == "0\n" && run.errors.contains("VIKDB_ENDPOINTS is empty"), "\(run.errors)")
+        }
     }
 }

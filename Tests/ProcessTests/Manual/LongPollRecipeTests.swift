@@ -43,8 +43,8 @@ extension ProcessTests {
         }
 
         private func writeRecipeFunctions(followedBy script: String) {
-            let functions = page("recipes.md").matches(of: /(?m)^\w+\(\) \{[^}\n]*\n(?:  .*\n)+\}\n/).map(\.output)
-            TextFile.write("node=127.0.0.1:\(port)\n" + functions.joined() + script, to: shell.path("recipe.sh"))
+            let functions = ManualPage("recipes.md").functions
+            TextFile.write("node=127.0.0.1:\(port)\n" + functions + script, to: shell.path("recipe.sh"))
         }
 
         @Test func nginxWaitsLongerThanTheLongestPoll() throws {

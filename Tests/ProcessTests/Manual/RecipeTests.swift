@@ -94,5 +94,86 @@ extension ProcessTests {
             defer { extendLifetime((cluster, proxy)) }
             try Self.run(at: proxy.port)
         }
+
+        /// Runs a script in `sh`, with the functions of docs/recipes.md.
+        private static func runWithFunctions(_ script: String, at port: Int) throws -> Finished {
+            let shell = CommandShell(endpoints: ["127.0.0.1:\(port)"])
+            defer { extendLifetime(shell) }
+            let functions = ManualPage("recipes.md").functions
+            TextFile.write("node=127.0.0.1:\(port)\n" + functions + script, to: shell.path("recipe.sh"))
+            return try shell.run("timeout 100 sh recipe.sh")
+        }
+
+        /// Each of a function's requests in turn goes to a node that is down, or to one that has no majority.
+        @Test(arguments: [false, true]) func functionReturnsTwoIfAnyRequestFails(isRunning: Bool) throws {
+            let node = try SingleNode()
+            let cluster = ClusterProcess(flags: ["-request-wait", "300"])
+            defer { extendLifetime((node, cluster)) }
+            let failing = cluster.nodes[0]
+            if isRunning {
+                try failing.start()
+                try failing.waitUntilServing()
+            }
+            let script = """
+                vikdb put queue/1 job >/dev/null; vikdb put jobs/1 job >/dev/null
+                curl() {
+                  case "$*" in
+                    *"$part"*) command curl "$@" --connect-to ::127.0.0.1:\(failing.apiPort) --retry 0 ;;
+                    *) command curl "$@" ;;
+                  esac
+                }
+                try() { part=$1; shift; "$@"; status=$?; [ $status = 2 ] || echo "$* at $part: $status"; }
+                try /raw/ read_key queue/1
+                try /raw/ increment visits
+                try /raw/ lock backup me
+                try /lease grant 5
+                try /lease renew 1
+                try /kv/range take
+                try /raw/ take
+                try DELETE take
+                try /kv/range claim
+                try /raw/ claim
+                try /raw/ allow ada 2 60
+                echo done
+                """
+            let run = try Self.runWithFunctions(script, at: node.process.apiPort)
+            #expect(run.output == "done\n", "\(run.errors)")
+        }
+
+        @Test(arguments: ["taken by", "empty", "nothing to do", "throttled"])
+        func nodeThatIsDownIsNotTakenForAnAnswer(answer: String) throws {
+            let block = try ManualPage("recipes.md").block(containing: "echo \"" + answer)
+            // Such a loop would wait for the node.
+            let script = block.replacing("until claim;", with: "until true;")
+            let run = try Self.runWithFunctions(script, at: Ports.take())
+            #expect(!run.output.contains(answer) && run.errors.contains("curl: (7)"), "\(run.output)\(run.errors)")
+        }
+
+        /// A node gives such a page after very many deleted keys.
+        @Test(arguments: [("take", "queue/", "job\n"), ("claim", "jobs/", "jobs/1\n")])
+        func consumerReadsBeyondAnEmptyPage(call: String, prefix: String, output: String) throws {
+            let node = try SingleNode()
+            defer { extendLifetime(node) }
+            let script = """
+                vikdb put \(prefix)1 job >/dev/null
+                curl() {
+                  case "$*" in
+                    *prefix=*) echo '{"items":[],"index":1,"more":true,"next_path":"/kv/range?start=\(prefix)"}' ;;
+                    *) command curl "$@" ;;
+                  esac
+                }
+                \(call)
+                """
+            let run = try Self.runWithFunctions(script, at: node.process.apiPort)
+            #expect(run.output == output, "\(run.errors)")
+        }
+
+        @Test func valueThatBeginsWithAnAtSignIsNotAFileName() throws {
+            let node = try SingleNode()
+            defer { extendLifetime(node) }
+            let script = "write_key k @recipe.sh 'If-None-Match: *'; read_key k"
+            let run = try Self.runWithFunctions(script, at: node.process.apiPort)
+            #expect(run.output == "200@recipe.sh", "\(run.errors)")
+        }
     }
 }

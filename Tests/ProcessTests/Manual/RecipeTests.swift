@@ -175,5 +175,57 @@ extension ProcessTests {
             let run = try Self.runWithFunctions(script, at: node.process.apiPort)
             #expect(run.output == "200@recipe.sh", "\(run.errors)")
         }
+
+        /// A block of the manual for a node at `port`, and an archive in the current directory.
+        private static func block(containing part: String, of page: String, at port: Int) throws -> String {
+            try ManualPage(page).block(containing: part)
+                .replacing("localhost:8080", with: "127.0.0.1:\(port)")
+                .replacing("localhost:8090", with: "127.0.0.1:\(Ports.take())")
+                .replacing("/var/lib/private/vikdb-backup/", with: "")
+                .replacing("/var/lib/vikdb", with: "data")
+        }
+
+        /// The backups are cut short, the directory `site` is no repository, and ssh loses its connection at the end.
+        @Test(arguments: [
+            ("backups.md", "vikdb export archive"), ("backups.md", "-data-dir restored"), ("backups.md", "drill.token"),
+            ("migrating.md", "vikdb export backup.vik"), ("reloading.md", "current-release"),
+            ("disaster-recovery.md", "restore now.vik"), ("disaster-recovery.md", "sudo tar"),
+        ])
+        func blockFailsAndStoresNothingIfItsSourceFails(page: String, part: String) throws {
+            let node = try SingleNode()
+            let shell = CommandShell(node)
+            defer { extendLifetime((node, shell)) }
+            let setUp = """
+                mkdir -p site archive data/wal data/sstables; echo 10.0.0.1:80 >site/b; echo 'gitdir: none' >site/.git
+                vikdb backup - | head -c -1 | tee now.vik >backup.vik
+                sudo() { "$@"; }; systemctl() { :; }; ssh() { tar -c archive; return 255; }; export -f sudo ssh
+                """
+            let block = try Self.block(containing: part, of: page, at: node.process.apiPort)
+            let run = try shell.run(setUp + block)
+            #expect(run.exit != .code(0) && !run.output.contains("imported"), "\(run.output)\(run.errors)")
+            #expect(try shell.run("vikdb scan -count").output == "0\n")
+        }
+
+        @Test func failedBackupDoesNotVerifyAnEarlierFile() throws {
+            let node = try SingleNode()
+            let shell = CommandShell(node)
+            defer { extendLifetime((node, shell)) }
+            let block = try Self.block(containing: "-verify backup.vik", of: "backups.md", at: node.process.apiPort)
+            #expect(try shell.run(block).exit == .code(0))
+            node.process.kill()
+            let run = try shell.run(block.replacing(" -endpoints", with: " -timeout 1s -endpoints"))
+            #expect(run.exit != .code(0) && run.output == "", "\(run.output)")
+        }
+
+        @Test func drillShowsTheRestoredKeysAndLeavesNothingBehind() throws {
+            let node = try SingleNode()
+            let shell = CommandShell(node)
+            defer { extendLifetime((node, shell)) }
+            try shell.run("vikdb put shop/open yes; vikdb backup archive")
+            let block = try Self.block(containing: "drill.token", of: "backups.md", at: node.process.apiPort)
+            let run = try shell.run(block)
+            #expect(run.exit == .code(0) && run.output.hasSuffix("shop/open\tyes\n"), "\(run.output)\(run.errors)")
+            #expect(try shell.run("ls -d drill*").output == "")
+        }
     }
 }

@@ -1,3 +1,4 @@
+import Glibc
 import Testing
 import VikTestSupport
 
@@ -120,6 +121,48 @@ extension ProcessTests {
             try setup.start("node3")
             #expect(try setup.finish().output.contains("node1, node2, node3"))
             #expect(try setup.administer("get key").hasPrefix("new"))
+        }
+
+        /// Follows the manual's steps on the archiver's machine, while the last write is only in the archiver's memory.
+        @Test(.needs(.curl)) func documentedStepsKeepTheArchiversLastWrites() throws {
+            let setup = try Self.clusterWithLaggingNode()
+            let source = "https://127.0.0.2:\(setup.apiPort)"
+            let follow = "vikdb backup -follow live/archive -interval 1h -timeout 1s -endpoints \(source)"
+            let archiver = try setup.shell.start("archiver", ". prod/admin.env; mkdir live; exec " + follow)
+            defer { archiver.kill() }
+            try poll(for: "the archive") { archiver.errors.contains("stored a full backup") ? () : nil }
+            // The archiver stores its first writes at once, and only then waits for the interval.
+            for value in ["early", "last"] {
+                try setup.administer("put key \(value)")
+                // Only the archiver reads, so after a few more reads it has fetched the write.
+                let script = """
+                    . prod/admin.env
+                    reads() {
+                        curl -fsS --cacert prod/ca.pem --oauth2-bearer "$(cat "$VIKDB_TOKEN_FILE")" \(source)/metrics |
+                            sed -n 's/^vikdb_read_latency_seconds_count //p'
+                    }
+                    enough=$(($(reads) + 4))
+                    until [ "$(reads)" -ge $enough ] || [ $SECONDS -gt 100 ]; do sleep 0.2; done
+                    """
+                try setup.succeed(script)
+            }
+            setup.kill("node2")
+            setup.kill("node3")
+
+            let page = TextFile.read(Repository.root + "/docs/disaster-recovery.md")
+            for line in page.split(separator: "\n") where line.contains("ssh ARCHIVER") {
+                if line.hasSuffix("systemctl stop vikdb-backup") {
+                    archiver.signal(SIGTERM)
+                    _ = try archiver.wait()
+                } else {
+                    let command = String(line).replacing("ssh ARCHIVER ", with: "").replacing("sudo ", with: "")
+                    try setup.succeed(command.replacing("/var/lib/private/vikdb-backup", with: "live"))
+                }
+            }
+            try setup.succeed(Self.recover("node1", "-archive archive -lost node2,node3"))
+            try setup.start("node1")
+            #expect(try setup.administer("get key").hasPrefix("last"))
+            #expect(archiver.errors.contains("the archive may lack the newest writes"), "\(archiver.errors)")
         }
 
         @Test func swapOfStoresIsFinishedWhereverItWasInterrupted() throws {

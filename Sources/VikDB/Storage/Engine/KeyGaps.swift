@@ -5,7 +5,8 @@ import VikWire
 /// deletes jump over these gaps, so each deleted key is scanned once rather than every time.
 ///
 /// Gaps affect only how long an entry takes to apply, never its result. ``Engine/Writer`` maintains them. Range
-/// deletes discover them, and reads point them out (``Engine/page(_:in:)``). Each view has the gaps that were known when it was opened.
+/// deletes discover them, and reads point them out (``Engine/page(_:in:)``). Each view has the gaps that were known
+/// when it was opened.
 struct KeyGaps: Sendable {
     private struct Gap: Sendable {
         var start: [UInt8]

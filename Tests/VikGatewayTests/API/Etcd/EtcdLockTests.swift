@@ -252,6 +252,31 @@ import VikWire
         }
     }
 
+    /// Otherwise a client that has left unnoticed would hold the lock as soon as its turn comes.
+    @Test func waiterBehindTheRecipeHoldsOnlyItsPlaceAndLetsTheHolderConfirm() throws {
+        try withNode { node throws in
+            try enterByRecipe(node, lease: 171)
+            let waiter = try request(node, lease: 5, thenWaiters: 0)
+            try node.waitForWatchers(1)
+            #expect(holder(node) == nil)
+            let confirmed = try post(node, "lock/lock", #"{"name":"YQ==","lease":171}"#)
+            #expect(confirmed["key"] as? String == base64("a/ab"))
+            try post(node, "lock/unlock", #"{"key":"\#(base64("a/ab"))"}"#)
+            #expect(key(waiter) == base64("a/5"))
+        }
+    }
+
+    @Test(arguments: [false, true]) func deletingTheOwnershipKeyReleasesTheLock(isNameData: Bool) throws {
+        try withNode { node throws in
+            if isNameData { try node.put("a", "data") }
+            _ = key(try request(node, lease: 5, thenWaiters: 0))
+            let waiter = try request(node, lease: 6, thenWaiters: 1)
+            try post(node, "kv/deleterange", #"{"key":"\#(base64("a/5"))"}"#)
+            #expect(key(waiter) == base64("a/6"))
+            #expect(holder(node) == (isNameData ? "data" : "a/6"))
+        }
+    }
+
     @Test func waitForTheRecipeFailsWhenTheOwnLeaseEnds() throws {
         try withNode { node throws in
             try enterByRecipe(node, lease: 171)

@@ -29,6 +29,8 @@ struct EtcdLockKeys {
     /// A range with all ownership keys: after the slash, they begin with a minus sign or a hexadecimal digit.
     var ownershipKeys: KeyRange { KeyRange(start: name + "/-".utf8, end: name + "/g".utf8) }
 
+    func mayBeOwnershipKey(_ key: [UInt8]) -> Bool { key.count <= longestKeyBytes && ownershipKeys.contains(key) }
+
     /// Whether a key of that range is named after its own lease. Clients that lock by etcd's recipe store only such a
     /// key, and hold the lock once no older one is left.
     func isOwnershipKey(_ item: RangePage.Item) -> Bool {

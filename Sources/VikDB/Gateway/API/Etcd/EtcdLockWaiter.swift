@@ -4,8 +4,8 @@ import VikService
 import VikWire
 
 /// One request's wait for a lock. It follows the steps of docs/lock-protocol.md: it stores a ticket, watches only
-/// the ticket before its own, and evicts waiters that leave a free lock untaken. Once it has taken the lock, it waits
-/// for earlier clients of etcd's recipe. Bound to its connection's loop.
+/// the ticket before its own, and evicts waiters that leave a free lock untaken. It also takes turns with
+/// clients of etcd's recipe. Bound to its connection's loop.
 final class EtcdLockWaiter {
     /// Shared with the request's handler, which removes what nobody needs when the request ends.
     final class Ticket {
@@ -25,8 +25,9 @@ final class EtcdLockWaiter {
     private let lease: LeaseID
     private let ownershipKey: [UInt8]
     private let own: Ticket
-    /// Whether the keys of the holder and with the lock's name existed when they were last read.
-    private var exists: (holder: Bool, name: Bool) = (false, false)
+    /// The keys of the holder and with the lock's name, as they were last read.
+    private var holder: StoredValue?
+    private var named: StoredValue?
     /// When the ownership key was created, as it was last read; 0 if it was missing.
     private var ownershipCreated: LogIndex = 0
     /// The first ticket while the lock is free, and since which tick that has been so.
@@ -55,9 +56,11 @@ final class EtcdLockWaiter {
                 case .value(let named) = results[1], case .value(let ownership) = results[2]
             else { throw .unexpectedResult }
             ownershipCreated = ownership?.created ?? 0
-            if let holder, holder.bytes == ownershipKey { return confirm(holder.version, context) }
-            exists.holder = holder != nil
-            exists.name = named != nil
+            if let holder, holder.bytes == ownershipKey {
+                return confirm(holder.version, holdsName: named?.bytes == ownershipKey, context)
+            }
+            self.holder = holder
+            self.named = named
             // A key with the lock's name that expires belongs to a native holder. A permanent one is only data.
             let isFree = holder == nil && named?.expiration == nil
             // The ticket was evicted, or its lease has ended, which storing it again reveals.
@@ -69,6 +72,7 @@ final class EtcdLockWaiter {
     }
 
     private var ticket: [UInt8]? { own.key }
+    private var hasName: Bool { named != nil }
     private var ahead: KeyRange { KeyRange(start: keys.tickets.start, end: ticket ?? keys.tickets.end) }
 
     /// Takes the lock, joins the queue, or waits.
@@ -82,9 +86,12 @@ final class EtcdLockWaiter {
         if isFree, nearest == nil { return take(context) }
         guard ticket != nil else { return join(keys.ticket(after: nearest, lease: lease), context) }
         guard let nearest else {
-            return wait(for: exists.holder ? keys.holder : keys.name, since: index, atMost: .seconds(Self.maxLookAhead))
+            // Any client with the right can have stored something else there.
+            if let holder, keys.mayBeOwnershipKey(holder.bytes) { return awaitRelease(by: holder, since: index) }
+            let awaited: [UInt8] = holder == nil ? keys.name : keys.holder
+            return wait(for: [awaited], since: index, atMost: .seconds(Self.maxLookAhead))
         }
-        let waiting = wait(for: nearest, since: index, atMost: .seconds(isFree ? 1 : count))
+        let waiting = wait(for: [nearest], since: index, atMost: .seconds(isFree ? 1 : count))
         guard isFree else {
             stall = nil
             evictions = 1
@@ -133,7 +140,7 @@ final class EtcdLockWaiter {
     }
 
     private func take(_ context: RequestContext) -> RequestStep {
-        let taken = exists.name ? [keys.holder] : [keys.holder, keys.name]
+        let taken = hasName ? [keys.holder] : [keys.holder, keys.name]
         var operations: [Transaction.Operation] = taken.map { .put(key: $0, value: ownershipKey, .leased(lease)) }
         operations.append(.put(key: ownershipKey, value: [], .leased(lease)))
         // Nodes remember a deleted range as empty, so later scans need not step over all past tickets.
@@ -143,12 +150,12 @@ final class EtcdLockWaiter {
         let reads = TransactionReads(
             then: [.init(key: keys.name, place: 0)], maxBytes: WireLimits.maxTransactionReadBytes)
         let transaction = Transaction(conditions: lockIsFree + [isSameOwnershipKey], then: operations)
-        let proposal = Proposal(transaction, reads: exists.name ? reads : nil)
+        let proposal = Proposal(transaction, reads: hasName ? reads : nil)
         return .write(context.forwarding(proposal)) { [self] written, context throws(HTTPFailure) in
             let result = try written.transaction()
             guard result.decision.outcome == .then else { return inspect() }
             // No condition can tell data from the key of a native holder that has replaced it meanwhile.
-            if exists.name, !Self.isPermanent(result.reads.first) {
+            if hasName, !Self.isPermanent(result.reads.first) {
                 return write(release([keys.holder], at: written.version), context)
             }
             own.key = nil
@@ -156,9 +163,9 @@ final class EtcdLockWaiter {
             if context.host.service.status.level >= .backupReports {
                 own.undo = [release(taken, at: written.version)]
                 // Data may replace the placeholder first.
-                if !exists.name { own.undo.append(release([keys.holder], at: written.version)) }
+                if !hasName { own.undo.append(release([keys.holder], at: written.version)) }
             }
-            return enterRecipeQueue(at: written.version, hasTaken: true)
+            return respondIfFirst(holding: taken, at: written.version)
         }
     }
 
@@ -175,7 +182,7 @@ final class EtcdLockWaiter {
 
     /// For a lease that holds the lock already. Writing checks that the token may use the lease, restores the ownership
     /// key, and keeps an earlier request from giving the lock back.
-    private func confirm(_ version: LogIndex, _ context: RequestContext) -> RequestStep {
+    private func confirm(_ version: LogIndex, holdsName: Bool, _ context: RequestContext) -> RequestStep {
         // The first step of an unlock may have deleted the ownership key since it was read.
         var transaction = Transaction(
             conditions: [.init(key: keys.holder, .number(.version, .equal, [version.rawValue])), isSameOwnershipKey],
@@ -183,7 +190,7 @@ final class EtcdLockWaiter {
         if ownershipCreated == 0 { transaction.then.append(.put(key: ownershipKey, value: [], .leased(lease))) }
         return .write(context.forwarding(Proposal(transaction))) { [self] written, _ throws(HTTPFailure) in
             guard try written.transaction().decision.outcome == .then else { return inspect() }
-            return enterRecipeQueue(at: written.version, hasTaken: false)
+            return respondIfFirst(holding: holdsName ? [keys.holder, keys.name] : [keys.holder], at: written.version)
         }
     }
 
@@ -206,9 +213,9 @@ final class EtcdLockWaiter {
             Transaction(conditions: lockIsFree + [isUnchanged], then: first.map { .delete(key: $0.key) }), context)
     }
 
-    private func wait(for awaited: [UInt8], since index: LogIndex, atMost limit: GatewayDuration) -> RequestStep {
+    private func wait(for awaited: [[UInt8]], since index: LogIndex, atMost limit: GatewayDuration) -> RequestStep {
         // It watches its own ticket too, which is deleted if its lease expires or it is evicted.
-        .watch(changes(to: [awaited, ticket].compactMap(\.self), since: index, atMost: limit), head: nil) {
+        .watch(changes(to: awaited + [ticket].compactMap(\.self), since: index, atMost: limit), head: nil) {
             [self] _, _ in inspect()
         }
     }
@@ -229,7 +236,7 @@ final class EtcdLockWaiter {
     private var lockIsFree: [Transaction.Condition] {
         [
             .init(key: keys.holder, .number(.version, .equal, [0])),
-            .init(key: keys.name, .number(.version, exists.name ? .notEqual : .equal, [0])),
+            .init(key: keys.name, .number(.version, hasName ? .notEqual : .equal, [0])),
         ]
     }
 
@@ -249,38 +256,83 @@ final class EtcdLockWaiter {
 
 // MARK: - etcd's recipe
 
-/// Clients of the recipe know only the ownership keys, and take turns in the order in which those were created. Taking
-/// the lock has stored one, so later clients wait for this one, which must wait for the earlier ones.
+/// Clients of the recipe know only the ownership keys. They take turns in the order in which those were created, and
+/// unlock by deleting theirs. Taking the lock stores such a key, so later clients wait for this one. If there are
+/// earlier ones, the waiter gives the lock back, and keeps only that key as its place in their queue.
 extension EtcdLockWaiter {
     private static let keysPerPage: Int = 1_000
 
     /// - Parameters:
-    ///   - version: the write that has stored or confirmed the lock's keys.
-    ///   - hasTaken: whether this request has stored them, and so can give them back already.
-    private func enterRecipeQueue(at version: LogIndex, hasTaken: Bool) -> RequestStep {
+    ///   - taken: the keys that name this lease as the holder.
+    ///   - version: the write that has stored or confirmed them.
+    private func respondIfFirst(holding taken: [[UInt8]], at version: LogIndex) -> RequestStep {
         if ownershipCreated == 0 { ownershipCreated = version }
-        return awaitTurn(since: version, hasTaken: hasTaken, hasWaited: false)
+        return findPredecessor(since: version) { [self] predecessor, _, context throws(HTTPFailure) in
+            guard let predecessor else { return try respond(at: version, context) }
+            return stepBack(behind: predecessor, releasing: taken, context)
+        }
     }
 
-    private func awaitTurn(since index: LogIndex, hasTaken: Bool, hasWaited: Bool) -> RequestStep {
-        findPredecessor(in: keys.ownershipKeys, since: index) { [self] predecessor, _ in
-            // This read comes last, because another request of this lease may give the lock back until then.
-            .read(.get(ownershipKey), .stale) { [self] read, context throws(HTTPFailure) in
-                guard read.value?.created == ownershipCreated else { return inspect() }
-                guard let predecessor else { return try respond(at: hasWaited ? read.index : index, context) }
-                if !hasTaken { own.undo = releases(while: predecessor) }
-                let awaited = [predecessor.key, ownershipKey]
-                return .watch(changes(to: awaited, since: index, atMost: .seconds(Self.maxLookAhead)), head: nil) {
-                    [self] _, _ in awaitTurn(since: read.index, hasTaken: hasTaken, hasWaited: true)
-                }
+    private func stepBack(behind predecessor: RangePage.Item, releasing taken: [[UInt8]], _ context: RequestContext)
+        -> RequestStep
+    {
+        // As long as that key exists, no request of this lease was granted the lock.
+        let created: UInt64 = predecessor.metadata.created.rawValue
+        let isWaiting = Transaction.Condition(key: predecessor.key, .number(.created, .equal, [created]))
+        // Rewriting the ownership key keeps an earlier request of this lease from deleting it.
+        let transaction = Transaction(
+            conditions: [isWaiting, isSameOwnershipKey] + taken.map { .init(key: $0, .value(.equal, ownershipKey)) },
+            then: taken.map { .delete(key: $0) } + [.put(key: ownershipKey, value: [], .leased(lease))])
+        return .write(context.forwarding(Proposal(transaction))) { [self] written, _ throws(HTTPFailure) in
+            guard try written.transaction().decision.outcome == .then else { return inspect() }
+            let isLastWrite = Transaction.Condition(
+                key: ownershipKey, .number(.version, .equal, [written.version.rawValue]))
+            own.undo = [Transaction(conditions: [isLastWrite], then: [.delete(key: ownershipKey)])]
+            return awaitTurn(behind: predecessor, since: written.version)
+        }
+    }
+
+    private func awaitTurn(behind predecessor: RangePage.Item, since index: LogIndex) -> RequestStep {
+        let request = changes(to: [predecessor.key, ownershipKey], since: index, atMost: .seconds(Self.maxLookAhead))
+        return .watch(request, head: nil) { [self] _, _ in
+            findPredecessor(since: index) { [self] predecessor, index, _ in
+                predecessor.map { awaitTurn(behind: $0, since: index) } ?? inspect()
             }
         }
     }
 
-    /// Finds the newest ownership key that is older than this lease's own.
+    /// Waits for an unlock, or completes one that has only deleted the holder's ownership key.
+    private func awaitRelease(by holder: StoredValue, since index: LogIndex) -> RequestStep {
+        let waiting = wait(for: [keys.holder, holder.bytes], since: index, atMost: .seconds(Self.maxLookAhead))
+        return .read(.get(holder.bytes), .stale) { [self] read, context in
+            guard read.value == nil else { return waiting }
+            var versions: [(key: [UInt8], version: LogIndex)] = [(keys.holder, holder.version)]
+            if let named, named.bytes == holder.bytes { versions.append((keys.name, named.version)) }
+            let conditions: [Transaction.Condition] = (versions + [(holder.bytes, 0)]).map {
+                .init(key: $0.key, .number(.version, .equal, [$0.version.rawValue]))
+            }
+            return write(Transaction(conditions: conditions, then: versions.map { .delete(key: $0.key) }), context)
+        }
+    }
+
+    /// - Parameter then: also gets the index from which to watch it. It is not called if the own key is gone.
     private func findPredecessor(
-        in range: KeyRange, since index: LogIndex, newest: RangePage.Item? = nil,
-        then: @escaping RequestStep.Continuation<RangePage.Item?>
+        since index: LogIndex,
+        then: @escaping (RangePage.Item?, LogIndex, RequestContext) throws(HTTPFailure) -> RequestStep
+    ) -> RequestStep {
+        findOlderKey(in: keys.ownershipKeys, since: index) { [self] found, _ in
+            // This read comes last, because another request of this lease may give the lock back until then.
+            .read(.get(ownershipKey), .stale) { [self] read, context throws(HTTPFailure) in
+                guard read.value?.created == ownershipCreated else { return inspect() }
+                return try then(found.value, found.index, context)
+            }
+        }
+    }
+
+    /// Finds the newest ownership key that is older than this lease's own, and the state in which it was seen.
+    private func findOlderKey(
+        in range: KeyRange, since index: LogIndex, newest: Served<RangePage.Item?>? = nil,
+        then: @escaping RequestStep.Continuation<Served<RangePage.Item?>>
     ) -> RequestStep {
         let query = RangeQuery(
             start: range.start, end: range.end, limit: Self.keysPerPage, maxBytes: .max, content: .keys)
@@ -289,21 +341,10 @@ extension EtcdLockWaiter {
                 $0.metadata.created < ownershipCreated && $0.metadata.expiration?.lease != lease
                     && keys.isOwnershipKey($0)
             }
-            let found = ([newest].compactMap(\.self) + older).max { $0.metadata.created < $1.metadata.created }
+            let item = ([newest?.value].compactMap(\.self) + older).max { $0.metadata.created < $1.metadata.created }
+            let found = Served(value: item, index: newest?.index ?? read.index)
             guard let next = read.value.next else { return try then(found, context) }
-            return findPredecessor(in: KeyRange(start: next, end: range.end), since: index, newest: found, then: then)
-        }
-    }
-
-    /// Gives back the lock as long as `predecessor` exists. Until then, no request of this lease was granted it.
-    private func releases(while predecessor: RangePage.Item) -> [Transaction] {
-        let created: UInt64 = predecessor.metadata.created.rawValue
-        let isWaiting = Transaction.Condition(key: predecessor.key, .number(.created, .equal, [created]))
-        // The lock's name may belong to data.
-        return [[keys.holder, keys.name], [keys.holder]].map { taken in
-            Transaction(
-                conditions: [isWaiting] + taken.map { .init(key: $0, .value(.equal, ownershipKey)) },
-                then: (taken + [ownershipKey]).map { .delete(key: $0) })
+            return findOlderKey(in: KeyRange(start: next, end: range.end), since: index, newest: found, then: then)
         }
     }
 }

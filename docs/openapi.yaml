@@ -3001,7 +3001,7 @@ components:
       description: |
         One line of a stream. `type` is one of:
 
-        - `created`: the first line. The stream starts after this `id`.
+        - `created`: the first line. The stream starts after this `id`, which is 0 if the current state follows.
         - `change`: the changes made by one log entry.
         - `progress`: there is nothing more to report up to this `id`.
         - `reset`: discard your copy. The current state follows.

@@ -79,7 +79,7 @@ import VikWire
                 #expect(answer?.status == 410)
                 #expect(answer?.text.contains(#""code":"gone""#) == true, "\(answer?.text ?? "")")
                 let watch = node.watch("?\(query)&initial=true&keys_only=true")
-                #expect(try watch.begin().id == ids[299])
+                #expect(try watch.begin().id == 0)
                 #expect(
                     watch.lines(3) == [
                         #"{"type":"reset"}"#,
@@ -126,9 +126,9 @@ import VikWire
     /// All ranges show the same state, followed by any concurrent writes.
     @Test func initialStateOfSeveralRangesIsOneListing() throws {
         try withNode { node in
-            for key in ["a", "b", "c"] { try node.put(key, "1") }
+            let id = try ["a", "b", "c"].map { try node.put($0, "1") }[2]
             let watch = node.watch("?prefix=c&key=a&initial=true&keys_only=true")
-            let id = try watch.begin().id
+            _ = try watch.begin()
             let items = watch.lines(4)
             #expect(items[0] == #"{"type":"reset"}"# && items[3] == #"{"type":"synced","id":\#(id)}"#, "\(items)")
             #expect(items[1].contains("YQ==") && items[2].contains("Yw=="), "\(items)")

@@ -100,6 +100,13 @@ import VikWire
         guard case .page = resumed.need(partBytes: 100) else { throw WireError.invalid("the state is not listed") }
     }
 
+    @Test func noLineBeforeSyncedOffersAPositionBehindTheKeys() throws {
+        var watcher = try Self.watcher("initial=true")
+        _ = watcher.start(at: 9, inCluster: 7)
+        guard case .send(let part) = watcher.render(ListingPage(), at: 9) else { throw WireError.invalid("no part") }
+        #expect(String(buffer: part).matches(of: /"id":(\d+)/).map(\.1) == ["0", "9"])
+    }
+
     @Test func overlappingKeysAndPrefixesAreListedOnce() throws {
         var watcher = try Self.watcher("key=a&prefix=a&prefix=ab&key=b&key=b&key=b0&prefix=%FF&key=%FF1&initial=true")
         _ = watcher.start(at: 1, inCluster: 7)

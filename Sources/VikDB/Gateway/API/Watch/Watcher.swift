@@ -113,7 +113,8 @@ package struct Watcher {
         guard case .listing(let position) = phase else { return .none }
         var encoder = makeEncoder()
         if position == nil {
-            encoder.created(at: index, isResumable: false)
+            // A client that resumed from `index` would never get the keys.
+            encoder.created(at: 0, isResumable: false)
             encoder.reset()
         }
         // A large value may be cut between pages, so the first item may have begun and the last may continue.

@@ -25,6 +25,8 @@ extension ProcessTests {
                 ("vikdb undo -prefix '' -since 1 -yes", 64, "-all"), ("vikdb history -forget", 64, "-yes"),
                 ("vikdb backup - | vikdb export - -prefix '' | vikdb import -", 1, "-prefix is empty"),
                 ("vikdb backup -follow archive -keep 6m", 64, "minutes"),
+                ("false | vikdb put k -file /dev/stdin", 5, "is empty"),
+                ("vikdb scan -prefix -h", 64, "asks for help"),
                 ("vikdb register k address", 5, "permanent key"),
                 ("printf \"if value k != 'kept'\\nput k new\" | vikdb txn", 64, "single quotes"),
                 ("vikdb put gone new -keep-ttl", 1, "has expired"),
@@ -36,7 +38,7 @@ extension ProcessTests {
             #expect(try shell.run("vikdb scan").output == "k\tkept\n")
         }
 
-        @Test(arguments: ["put -h", "setup create --help", "lease grant -h", "token create -help", "help put"])
+        @Test(arguments: ["put -h", "setup create --help", "lease grant -h", "token create -help", "scan -prefix k -h"])
         func requestForHelpAloneSucceeds(arguments: String) throws {
             let run = try shell.run("vikdb " + arguments)
             #expect(run.exit == .code(0) && run.output.contains("USAGE"), "\(run.errors)")
@@ -104,7 +106,7 @@ extension ProcessTests {
 
         // MARK: Backups
 
-        @Test func backupReplacesOnlyAnEarlierBackupOfTheSameData() throws {
+        @Test func backupReplacesOnlyAnEarlierBackupOfTheSameCluster() throws {
             let run = try shell.run("vikdb backup old; vikdb put k new; vikdb backup new && vikdb backup old")
             try #require(run.exit == .code(0), "\(run.errors)")
             let wiped = try SingleNode()

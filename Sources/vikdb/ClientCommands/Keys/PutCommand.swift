@@ -78,8 +78,9 @@ struct PutCommand: RemoteCommand {
     private func content() throws(CommandFailure) -> Data {
         if let value, value != "-" { return Data(value.utf8) }
         let file = file ?? "-"
+        let input: InputStream = try ClusterStatus.local { () throws(CommandFailure) in try InputStream(file) }
         let content = try ClusterStatus.local { () throws(CommandFailure) in
-            try InputStream(file).whole(limit: WireLimits.maxValueBytes)
+            try input.whole(limit: WireLimits.maxValueBytes)
         }
         guard let content else {
             throw CommandFailure(
@@ -87,9 +88,9 @@ struct PutCommand: RemoteCommand {
                 status: ClusterStatus.rejected)
         }
         // That is all that a failed command leaves in a pipe.
-        guard content.readableBytes > 0 || file != "-" else {
+        guard content.readableBytes > 0 || (file != "-" && !input.isPipe) else {
             throw CommandFailure(
-                "standard input is empty, so nothing was stored; for an empty value, give '' instead of -",
+                "\(input.path) is empty, so nothing was stored; for an empty value, use: vikdb put KEY ''",
                 status: ClusterStatus.rejected)
         }
         return content.data

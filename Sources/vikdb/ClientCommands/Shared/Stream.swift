@@ -20,6 +20,12 @@ package final class InputStream {
         if descriptor != STDIN_FILENO { close(descriptor) }
     }
 
+    /// Whether another program writes the input, as for `/dev/stdin` in a pipeline, or `<(COMMAND)`.
+    var isPipe: Bool {
+        var status = stat()
+        return fstat(descriptor, &status) == 0 && status.st_mode & S_IFMT == S_IFIFO
+    }
+
     /// Reads to the end. Returns nil if there are more than `limit` bytes.
     package func whole(limit: Int) throws(CommandFailure) -> ByteBuffer? {
         var whole = ByteBuffer()

@@ -56,7 +56,6 @@ final class SyncOutput {
         }
     }
 
-    /// Such files are stored as they are, but one of them makes the whole folder unreadable as JSON.
     func report(skipped names: [[UInt8]]) {
         guard !names.isEmpty else { return }
         let maxNamed: Int = 10
@@ -66,6 +65,7 @@ final class SyncOutput {
         StandardError.write(line: "vikdb sync: skipped names that begin with a dot: \(list)\(rest)")
     }
 
+    /// Such files are stored as they are, but one of them makes the whole folder unreadable as JSON.
     func warnOfInvalidUTF8(in files: [[UInt8]]) {
         guard !files.isEmpty else { return }
         var keys = files.prefix(Self.maxNamedKeys).map { encoding.text(of: prefix + $0) }

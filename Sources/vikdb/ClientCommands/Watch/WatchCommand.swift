@@ -21,9 +21,10 @@ struct WatchCommand: RemoteCommand {
 
             A command after -- runs once for each change, one at a time. It gets the value on standard input, and \
             VIKDB_EVENT (put, delete or reset), VIKDB_KEY and VIKDB_ID in its environment. If it fails, the watch \
-            reports the error and continues with the next change, but exits with status 5 at its -limit. If it cannot be started, as during a deployment, the \
-            watch waits until it can. An environment variable cannot hold a zero byte, so a key with one is reported \
-            and skipped, unless you set -key-encoding. SIGTERM, SIGINT and SIGHUP are passed on to a running command \
+            reports the error and continues with the next change, but exits with status 5 at its -limit. If it \
+            cannot be started, as during a deployment, the watch waits until it can. An environment variable cannot \
+            hold a zero byte, so a key with one is reported and skipped, unless you set -key-encoding. \
+            SIGTERM, SIGINT and SIGHUP are passed on to a running command \
             and its descendants.
 
             With -state, each line is instead a JSON object of all watched keys and their values, and a command gets \

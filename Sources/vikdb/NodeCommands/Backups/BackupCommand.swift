@@ -29,7 +29,7 @@ struct BackupCommand: Subcommand {
             arriving.
 
             The backup is verified as it is written, and the file appears only when it is complete. It replaces only \
-            an earlier backup of the same data. Use vikdb restore to create a new cluster from it.
+            an earlier backup of the same cluster. Use vikdb restore to create a new cluster from it.
 
             With -follow, the command keeps copying every write to an archive: a directory, or rclone:REMOTE:PATH. It \
             retries whatever fails, and on SIGTERM stores what it has and exits. With rclone, a request fails if the \
@@ -277,11 +277,9 @@ private struct BackupSummary: CustomStringConvertible {
             + WallClock.text(of: header.time) + (header.isStale ? ", possibly stale" : "")
     }
 
-    /// Whether this is a later state of the same cluster, or of one that was restored since. A node that has lost its
-    /// data founds a new cluster, whose empty state must not replace the last good backup.
+    /// A node that has lost its data founds a new cluster, whose empty state must not replace the last good backup.
     func supersedes(_ other: BackupSummary) -> Bool {
-        let leap: Int = header.clusterID == other.header.clusterID ? 0 : WireLimits.minRestoreLeap
-        return index >= other.index + leap
+        header.clusterID == other.header.clusterID && index >= other.index
     }
 }
 

@@ -130,23 +130,31 @@ package struct AllCommands: ParsableCommand {
     /// Without `--`, the program's own `-h` would print the help and succeed, although nothing has run.
     private static func requireSeparatorBeforeProgram(in arguments: [String]) throws(Misuse) {
         guard ClientCommands.runsProgram(arguments), let command = command(for: arguments) else { return }
-        let takesValue = CommandLineFlag.takesValue(in: command)
-        var words = arguments.dropFirst().prefix { $0 != "--" }
-        var operands: [String] = []
-        var hasKeyFlag = false
-        while let word = words.popFirst() {
-            let flag = String(word.drop { $0 == "-" })
-            if flag == word {
-                operands.append(word)
-            } else if takesValue[flag] == true {
-                words = words.dropFirst()
-            }
-            if flag != word, flag == "key" || flag.hasPrefix("key=") { hasKeyFlag = true }
-        }
+        let (flags, operands) = split(arguments.dropFirst(), of: command)
+        let hasKeyFlag: Bool = flags.contains { $0.name == "key" }
         guard let program = operands.dropFirst(hasKeyFlag ? 0 : 1).first else { return }
         let example = LogText.escaped("vikdb \(arguments[0]) … -- \(program.shellQuoted) …")
         let advice = "expected one key or prefix, and any command after --, as in \(example)"
         throw Misuse(sentence: misspelledFlag(in: Array(arguments.prefix { $0 != program })) ?? advice)
+    }
+
+    /// Tells flags, with any separate value, from operands, in the words before `--`.
+    private static func split(_ arguments: ArraySlice<String>, of command: any ParsableCommand.Type)
+        -> (flags: [(name: String, value: String?)], operands: [String])
+    {
+        let takesValue = CommandLineFlag.takesValue(in: command)
+        var words = arguments.prefix { $0 != "--" }
+        var flags: [(name: String, value: String?)] = []
+        var operands: [String] = []
+        while let word = words.popFirst() {
+            let flag = String(word.drop { $0 == "-" })
+            if flag == word {
+                operands.append(word)
+            } else {
+                flags.append((String(flag.prefix { $0 != "=" }), takesValue[flag] == true ? words.popFirst() : nil))
+            }
+        }
+        return (flags, operands)
     }
 
     /// A value such as `-h` would print the help and succeed, although nothing was written.
@@ -155,13 +163,13 @@ package struct AllCommands: ParsableCommand {
             word.hasPrefix("-") && parserFlags.contains(String(word.drop { $0 == "-" }.prefix { $0 != "=" }))
         }
         guard !areForNode(arguments), let flag = arguments.prefix(while: { $0 != "--" }).first(where: isParserFlag),
-            command(for: arguments) != nil
+            let command = command(for: arguments)
         else { return }
         let name: String = name(ofCommandIn: arguments)
-        let others = arguments.dropFirst(name.split(separator: " ").count).filter { !isParserFlag($0) }
+        let (flags, operands) = split(arguments.dropFirst(name.split(separator: " ").count), of: command)
         // The first word of some commands is an action, as in vikdb lease grant -h.
-        let hasAction: Bool = ClientCommands.actions(ofCommand: name).contains(others.first ?? "")
-        guard others.count > (hasAction ? 1 : 0) else { return }
+        let hasAction: Bool = ClientCommands.actions(ofCommand: name).contains(operands.first ?? "")
+        guard operands.count > (hasAction ? 1 : 0) || flags.contains(where: { $0.value == flag }) else { return }
         throw Misuse(
             sentence: "nothing was done, because \(LogText.escaped(flag)) asks for help: run vikdb \(name) -help for "
                 + "that, or put -- before a key or value that begins with a dash")

@@ -27,6 +27,7 @@ final class ScriptedService: KeyValueService {
         /// Each delivers one reply of another kind.
         var heldOthers: [@Sendable () -> Void] = []
         var writes = 0
+        var servesLocks = false
         var transactionReads: [TransactionReadResult]?
         /// Also tracks idempotency keys.
         var model = ClusterModel()
@@ -115,6 +116,11 @@ final class ScriptedService: KeyValueService {
     var heldCount: Int { state.withLock { $0.heldWrites.count + $0.heldOthers.count } }
     var contents: [[UInt8]: StoredValue] { state.withLock { $0.values } }
 
+    /// Grants leases, which never expire, and wakes each waiter at once.
+    func serveLocks() {
+        state.withLock { $0.servesLocks = true }
+    }
+
     func hold() {
         state.withLock { $0.isHolding = true }
     }
@@ -150,6 +156,10 @@ final class ScriptedService: KeyValueService {
             state.index += 1
             state.writes += 1
             let index = state.index
+            if proposal.kind == .lease, state.servesLocks {
+                return .written(
+                    version: index, result: try! state.model.apply(lease: proposal.payload, at: index).result)
+            }
             // It has no clock.
             if proposal.kind == .lease || proposal.kind == .token { return .notApplied(.notEnabled) }
             if proposal.kind == .transaction {
@@ -182,6 +192,7 @@ final class ScriptedService: KeyValueService {
             case .get(let key):
                 return .served(.value(state.values[key]), index: state.index)
             case .stateHash: return .served(.stateHash(0x0123_4567_89AB_CDEF), index: state.index)
+            case .changes where state.servesLocks: return .served(.changes(nil), index: state.index)
             // It has no log.
             case .changes, .changesWithPrevious, .history, .log, .listing, .lease, .leases, .tokens:
                 return .notServed(.overloaded)

@@ -277,6 +277,16 @@ import VikWire
         }
     }
 
+    @Test func waiterBehindAnotherTicketFinishesAnUnlockByDeletion() throws {
+        try withNode { node throws in
+            _ = key(try request(node, lease: 5, thenWaiters: 0))
+            try node.put(".vikdb/waiters/1:a/00000000000000000001", "of vikdb lock")
+            let waiter = try request(node, lease: 6, thenWaiters: 2)
+            try post(node, "kv/deleterange", #"{"key":"\#(base64("a/5"))"}"#)
+            #expect(key(waiter) == base64("a/6"))
+        }
+    }
+
     @Test func waitForTheRecipeFailsWhenTheOwnLeaseEnds() throws {
         try withNode { node throws in
             try enterByRecipe(node, lease: 171)

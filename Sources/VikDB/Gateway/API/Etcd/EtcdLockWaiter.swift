@@ -5,7 +5,8 @@ import VikWire
 
 /// One request's wait for a lock. It follows the steps of docs/lock-protocol.md: it stores a ticket, watches only
 /// the ticket before its own, and evicts waiters that leave a free lock untaken. It also takes turns with
-/// clients of etcd's recipe. Bound to its connection's loop.
+/// clients of etcd's recipe. Each write that gives the lease something sets the ``Ticket/undo`` that takes it back.
+/// Bound to its connection's loop.
 final class EtcdLockWaiter {
     /// Shared with the request's handler, which removes what nobody needs when the request ends.
     final class Ticket {
@@ -30,6 +31,8 @@ final class EtcdLockWaiter {
     private var named: StoredValue?
     /// When the ownership key was created, as it was last read; 0 if it was missing.
     private var ownershipCreated: LogIndex = 0
+    /// The last write with which this request has taken or confirmed the lock.
+    private var heldAt: LogIndex?
     /// The first ticket while the lock is free, and since which tick that has been so.
     private var stall: (ticket: [UInt8], version: LogIndex, since: GatewayInstant)?
     /// How many tickets the next eviction removes. It doubles while the lock stays free.
@@ -57,7 +60,11 @@ final class EtcdLockWaiter {
             else { throw .unexpectedResult }
             ownershipCreated = ownership?.created ?? 0
             if let holder, holder.bytes == ownershipKey {
-                return confirm(holder.version, holdsName: named?.bytes == ownershipKey, context)
+                let taken: [[UInt8]] = named?.bytes == ownershipKey ? [keys.holder, keys.name] : [keys.holder]
+                // Another write would void this request's own undo.
+                let isOwnWrite: Bool = holder.version == heldAt && ownership != nil
+                return isOwnWrite
+                    ? respondIfFirst(holding: taken, at: holder.version) : confirm(taken, holder.version, context)
             }
             self.holder = holder
             self.named = named
@@ -73,6 +80,8 @@ final class EtcdLockWaiter {
 
     private var ticket: [UInt8]? { own.key }
     private var hasName: Bool { named != nil }
+    /// The holder's ownership key. Any client with the right can have stored something else there.
+    private var holdersKey: [UInt8]? { holder.flatMap { keys.mayBeOwnershipKey($0.bytes) ? $0.bytes : nil } }
     private var ahead: KeyRange { KeyRange(start: keys.tickets.start, end: ticket ?? keys.tickets.end) }
 
     /// Takes the lock, joins the queue, or waits.
@@ -85,17 +94,18 @@ final class EtcdLockWaiter {
     ) throws(HTTPFailure) -> RequestStep {
         if isFree, nearest == nil { return take(context) }
         guard ticket != nil else { return join(keys.ticket(after: nearest, lease: lease), context) }
-        guard let nearest else {
-            // Any client with the right can have stored something else there.
-            if let holder, keys.mayBeOwnershipKey(holder.bytes) { return awaitRelease(by: holder, since: index) }
-            let awaited: [UInt8] = holder == nil ? keys.name : keys.holder
-            return wait(for: [awaited], since: index, atMost: .seconds(Self.maxLookAhead))
-        }
-        let waiting = wait(for: [nearest], since: index, atMost: .seconds(isFree ? 1 : count))
+        let waiting: RequestStep =
+            if let nearest {
+                wait(for: [nearest], since: index, atMost: .seconds(isFree ? 1 : count))
+            } else {
+                wait(
+                    for: holder == nil ? [keys.name] : [keys.holder] + [holdersKey].compactMap(\.self), since: index,
+                    atMost: .seconds(Self.maxLookAhead))
+            }
         guard isFree else {
             stall = nil
             evictions = 1
-            return waiting
+            return finishUnlock(otherwise: waiting)
         }
         return ticketsAhead(in: ahead, isDescending: false, limit: evictions) { [self] first, context in
             evictIfStalled(first, context) ?? waiting
@@ -159,12 +169,7 @@ final class EtcdLockWaiter {
                 return write(release([keys.holder], at: written.version), context)
             }
             own.key = nil
-            // Older members confirm a lock without writing, so a retry there could hold what is being given back.
-            if context.host.service.status.level >= .backupReports {
-                own.undo = [release(taken, at: written.version)]
-                // Data may replace the placeholder first.
-                if !hasName { own.undo.append(release([keys.holder], at: written.version)) }
-            }
+            prepareUndo(of: written.version, context)
             return respondIfFirst(holding: taken, at: written.version)
         }
     }
@@ -173,24 +178,34 @@ final class EtcdLockWaiter {
         if case .value(let value?)? = read { value.expiration == nil } else { false }
     }
 
-    /// Deletes these keys and the ownership key, if they still have this version.
+    /// Deletes these keys and the ownership key, unless the holder's key was written after this version.
     private func release(_ taken: [[UInt8]], at version: LogIndex) -> Transaction {
-        Transaction(
-            conditions: taken.map { .init(key: $0, .number(.version, .equal, [version.rawValue])) },
+        let isLastWrite = Transaction.Condition(key: keys.holder, .number(.version, .equal, [version.rawValue]))
+        return Transaction(
+            conditions: [isLastWrite] + taken.map { .init(key: $0, .value(.equal, ownershipKey)) },
             then: (taken + [ownershipKey]).map { .delete(key: $0) })
+    }
+
+    private func prepareUndo(of version: LogIndex, _ context: RequestContext) {
+        // Older members confirm a lock without writing, so a retry there could hold what is being given back.
+        guard context.host.service.status.level >= .backupReports else { return }
+        // The lock's name may belong to data by then.
+        own.undo = [[keys.holder, keys.name], [keys.holder]].map { release($0, at: version) }
     }
 
     /// For a lease that holds the lock already. Writing checks that the token may use the lease, restores the ownership
     /// key, and keeps an earlier request from giving the lock back.
-    private func confirm(_ version: LogIndex, holdsName: Bool, _ context: RequestContext) -> RequestStep {
+    private func confirm(_ taken: [[UInt8]], _ version: LogIndex, _ context: RequestContext) -> RequestStep {
         // The first step of an unlock may have deleted the ownership key since it was read.
         var transaction = Transaction(
             conditions: [.init(key: keys.holder, .number(.version, .equal, [version.rawValue])), isSameOwnershipKey],
             then: [.put(key: keys.holder, value: ownershipKey, .leased(lease))])
         if ownershipCreated == 0 { transaction.then.append(.put(key: ownershipKey, value: [], .leased(lease))) }
-        return .write(context.forwarding(Proposal(transaction))) { [self] written, _ throws(HTTPFailure) in
+        return .write(context.forwarding(Proposal(transaction))) { [self] written, context throws(HTTPFailure) in
             guard try written.transaction().decision.outcome == .then else { return inspect() }
-            return respondIfFirst(holding: holdsName ? [keys.holder, keys.name] : [keys.holder], at: written.version)
+            // Without its ownership key, the lease had unlocked. Otherwise its client may rely on an earlier grant.
+            if ownershipCreated == 0 { prepareUndo(of: written.version, context) }
+            return respondIfFirst(holding: taken, at: written.version)
         }
     }
 
@@ -266,6 +281,7 @@ extension EtcdLockWaiter {
     ///   - taken: the keys that name this lease as the holder.
     ///   - version: the write that has stored or confirmed them.
     private func respondIfFirst(holding taken: [[UInt8]], at version: LogIndex) -> RequestStep {
+        heldAt = version
         if ownershipCreated == 0 { ownershipCreated = version }
         return findPredecessor(since: version) { [self] predecessor, _, context throws(HTTPFailure) in
             guard let predecessor else { return try respond(at: version, context) }
@@ -301,10 +317,10 @@ extension EtcdLockWaiter {
         }
     }
 
-    /// Waits for an unlock, or completes one that has only deleted the holder's ownership key.
-    private func awaitRelease(by holder: StoredValue, since index: LogIndex) -> RequestStep {
-        let waiting = wait(for: [keys.holder, holder.bytes], since: index, atMost: .seconds(Self.maxLookAhead))
-        return .read(.get(holder.bytes), .stale) { [self] read, context in
+    /// Releases the lock if its holder has only deleted its ownership key.
+    private func finishUnlock(otherwise waiting: RequestStep) -> RequestStep {
+        guard let holder, let holdersKey else { return waiting }
+        return .read(.get(holdersKey), .stale) { [self] read, context in
             guard read.value == nil else { return waiting }
             var versions: [(key: [UInt8], version: LogIndex)] = [(keys.holder, holder.version)]
             if let named, named.bytes == holder.bytes { versions.append((keys.name, named.version)) }

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Checks that programs written for an earlier VikClient still compile. The tool also reports declarations with package
-# access, which no other package can use; those are listed in Tests/Integration/Compatibility/compat-allowlist.txt.
+# access, which no other package can use, and changes that break no call; compat-allowlist.txt lists those.
 #
 #     Tests/Integration/Compatibility/compat-check.sh [COMMIT]      default: the last release
 set -euo pipefail

@@ -116,7 +116,7 @@ export class VikDB {
         // fetch would store an object as "[object Object]", and undefined as an empty value.
         if (typeof value !== "string") throw new TypeError(`the value must be a string, not ${typeof value}`);
         // All attempts have the same idempotency key, so the cluster applies only one of them.
-        const headers = { "Idempotency-Key": randomUUID(), ...condition };
+        const headers = { ...condition, "Idempotency-Key": condition["Idempotency-Key"] ?? randomUUID() };
         const reply = await this.#send("PUT", path, headers, [200, 412], value);
         return reply.status === 200;
     }

@@ -248,6 +248,8 @@ export class Editor {
             this.key = key;
             byId('ttl').value = '';
             this.#follow(key, { ...state, ...restored, version });
+            // Only a read shows what the put has kept.
+            if (lifetime) this.#expiry.isLive = true;
             this.on.opened(key);
             notify(byId('notice'), 'Saved.');
         });

@@ -26,6 +26,7 @@ extension ProcessTests {
                 ("vikdb backup - | vikdb export - -prefix '' | vikdb import -", 1, "-prefix is empty"),
                 ("vikdb backup -follow archive -keep 6m", 64, "minutes"),
                 ("false | vikdb put k -file /dev/stdin", 5, "is empty"),
+                ("vikdb put k -file /dev/stdin < /dev/null", 5, "is empty"),
                 ("vikdb scan -prefix -h", 64, "asks for help"),
                 ("vikdb register k address", 5, "permanent key"),
                 ("printf \"if value k != 'kept'\\nput k new\" | vikdb txn", 64, "single quotes"),

@@ -88,7 +88,7 @@ struct PutCommand: RemoteCommand {
                 status: ClusterStatus.rejected)
         }
         // That is all that a failed command leaves in a pipe.
-        guard content.readableBytes > 0 || (file != "-" && !input.isPipe) else {
+        guard content.readableBytes > 0 || file == "/dev/null" || (file != "-" && input.isRegularFile) else {
             throw CommandFailure(
                 "\(input.path) is empty, so nothing was stored; for an empty value, use: vikdb put KEY ''",
                 status: ClusterStatus.rejected)

@@ -20,10 +20,10 @@ package final class InputStream {
         if descriptor != STDIN_FILENO { close(descriptor) }
     }
 
-    /// Whether another program writes the input, as for `/dev/stdin` in a pipeline, or `<(COMMAND)`.
-    var isPipe: Bool {
+    /// False for `/dev/stdin` in a pipeline, and for `<(COMMAND)`.
+    var isRegularFile: Bool {
         var status = stat()
-        return fstat(descriptor, &status) == 0 && status.st_mode & S_IFMT == S_IFIFO
+        return fstat(descriptor, &status) == 0 && status.st_mode & S_IFMT == S_IFREG
     }
 
     /// Reads to the end. Returns nil if there are more than `limit` bytes.

@@ -105,6 +105,9 @@ import VikWire
         _ = watcher.start(at: 9, inCluster: 7)
         guard case .send(let part) = watcher.render(ListingPage(), at: 9) else { throw WireError.invalid("no part") }
         #expect(String(buffer: part).matches(of: /"id":(\d+)/).map(\.1) == ["0", "9"])
+        var resumed = try Self.watcher("since=0&initial=true")
+        _ = resumed.start(at: 0, inCluster: 7)
+        guard case .page = resumed.need(partBytes: 100) else { throw WireError.invalid("the state is not listed") }
     }
 
     @Test func overlappingKeysAndPrefixesAreListedOnce() throws {

@@ -96,7 +96,7 @@ package struct Watcher {
         // A position in another cluster's log means nothing here.
         let isSameCluster = request.cluster == nil || request.cluster == cluster
         let position = isSameCluster ? position : nil
-        if request.wantsState, position == nil || request.since == nil {
+        if request.wantsState, position == nil || (request.since ?? 0) == 0 {
             phase = .listing(nil)
             return .none
         }

@@ -1,5 +1,6 @@
 import NIOCore
 import Testing
+import VikService
 import VikTestSupport
 import VikWire
 

@@ -57,7 +57,7 @@ package enum DirectoryOwner {
     private static func split(_ path: String) -> (parent: String, name: String) {
         var path = Substring(path)
         while path.last == "/" { path.removeLast() }
-        guard let slash = path.lastIndex(of: "/") else { return ("./", String(path)) }
-        return (String(path[...slash]), String(path[slash...].dropFirst()))
+        let (parent, name) = path.splitAtLastSlash
+        return (parent ?? "./", name)
     }
 }

@@ -61,7 +61,7 @@ extension FileSystem {
     /// Durably renames `temporary` to `path`, replacing any existing file. Its contents must already be durable.
     package func replaceFile(at path: String, by temporary: String) throws(StorageError) {
         try rename(temporary, to: path)
-        try syncDirectory(String(path[..<(path.lastIndex(of: "/") ?? path.startIndex)]))
+        try syncDirectory(path.fields(separatedBy: "/").dropLast().joined(separator: "/"))
     }
 
     package func list(_ directory: String, visit: (String, Bool?) -> Void) throws(StorageError) {

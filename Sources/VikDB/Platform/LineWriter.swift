@@ -238,8 +238,7 @@ package enum LogText {
     package static func quoted(_ value: String) -> String {
         let value = escaped(value)
         let isPlain = !value.isEmpty && value.utf8.allSatisfy { $0 > 0x20 && $0 != 0x22 && $0 != 0x3D }
-        if isPlain { return value }
-        return "\"" + value.split(separator: "\"", omittingEmptySubsequences: false).joined(separator: "\\\"") + "\""
+        return isPlain ? value : "\"" + value.backslashEscaped + "\""
     }
 }
 

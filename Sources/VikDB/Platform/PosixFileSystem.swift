@@ -160,7 +160,9 @@ package struct PosixFileSystem: FileSystem {
             }
             let parent = parent(of: existing)
             guard parent != existing else { return directory }
-            if let name = existing.split(separator: "/").last, name != "." { rest.append(String(name)) }
+            if let name = existing.fields(separatedBy: "/").last(where: { !$0.isEmpty }), name != "." {
+                rest.append(name)
+            }
             existing = parent
         }
     }
@@ -188,8 +190,8 @@ package struct PosixFileSystem: FileSystem {
     private func parent(of path: String) -> String {
         var rest = Substring(path)
         while rest.count > 1, rest.last == "/" { rest.removeLast() }
-        guard let slash = rest.lastIndex(of: "/") else { return "." }
-        return slash == rest.startIndex ? "/" : String(rest[..<slash])
+        guard let directory = rest.splitAtLastSlash.directory else { return "." }
+        return directory == "/" ? directory : String(decoding: directory.utf8.dropLast(), as: UTF8.self)
     }
 }
 

@@ -95,7 +95,7 @@ package final class StoreIdentity: Sendable {
         let path = fileSystem.canonicalPath(directory) + "/"
         return try fileSystem.list(directory).filter { name in
             let place = fileSystem.canonicalPath(path + name) + "/"
-            return !ownNames.contains(name) && !paths.contains { $0.hasPrefix(place) }
+            return !ownNames.contains(name) && !paths.contains { $0.hasBytePrefix(place) }
         }
     }
 

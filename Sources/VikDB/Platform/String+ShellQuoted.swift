@@ -6,6 +6,6 @@ extension String {
             return character.isLetter || character.isNumber || "/._-:,".contains(character)
         }
         let isPlain = !isEmpty && allSatisfy(isSafe)
-        return isPlain ? self : "'" + replacing("'", with: #"'\''"#) + "'"
+        return isPlain ? self : "'" + replacingASCII("'", with: #"'\''"#) + "'"
     }
 }

@@ -48,8 +48,10 @@ package struct OpenedStores {
         } catch {
             guard case .full(let path) = error else { throw .storage(error) }
             // One directory may be inside the other.
-            let directory = [settings.logDirectory, settings.tableDirectory].filter { (path + "/").hasPrefix($0 + "/") }
-                .max { $0.utf8.count < $1.utf8.count }
+            let directory = [settings.logDirectory, settings.tableDirectory].filter {
+                (path + "/").hasBytePrefix($0 + "/")
+            }
+            .max { $0.utf8.count < $1.utf8.count }
             throw .full(
                 path: path, free: try? fileSystem.availableBytes(directory ?? settings.tableDirectory),
                 needed: settings.node.minFreeBytes)

@@ -28,6 +28,9 @@ echo "== rules"
 promtool check config "$monitoring/prometheus.yaml"
 promtool test rules "$monitoring/alerts-test.yaml"
 
+echo "== labels"
+python3 -B Tests/Integration/Monitoring/labels.py "$programs/vikdb"
+
 echo "== dashboard"
 # Grafana's own dashboard types.
 scripts/build/python-tools.sh "$tools" 'grafana-foundation-sdk==1769699998!10.1.0'

@@ -63,8 +63,7 @@ package struct FileDump {
         }
         let size = try file.size()
         if size >= 8, try file.bytes(at: size - 8, count: 8).getInteger(at: 0) == TableFooter.magic { return .table }
-        var name = file.path
-        if let slash = name.lastIndex(of: "/") { name = String(name[name.index(after: slash)...]) }
+        let name = file.path.splitAtLastSlash.name
         switch EngineFile(name: name) {
         case .table: return .table
         case .manifest: return .manifest

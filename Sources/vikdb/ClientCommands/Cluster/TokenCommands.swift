@@ -102,7 +102,9 @@ struct TokenCommands: RemoteCommand {
     func run(_ db: VikClient) async throws {
         let name = value ?? ""
         // Spaces after commas are common, and a prefix can have its own as %20.
-        let rights = allow.flatMap { $0.split(separator: ",") }.map { String($0.trimmed) }
+        let rights = allow.flatMap { $0.fields(separatedBy: ",") }.filter { !$0.isEmpty }.map {
+            String($0[...].trimmed)
+        }
         switch action {
         case .create:
             if let secretFile {

@@ -88,7 +88,7 @@ struct UndoDirectory {
     /// - Returns: whether records can be stored here.
     private func create() -> Bool {
         var parent = "/"
-        for name in path.split(separator: "/") {
+        for name in path.fields(separatedBy: "/") where !name.isEmpty {
             let child = parent + name + "/"
             let isNew = mkdir(child, 0o700) == 0
             if isNew { Self.sync(parent) }

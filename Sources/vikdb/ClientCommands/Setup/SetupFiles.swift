@@ -59,7 +59,7 @@ enum SetupFiles {
     {
         do {
             try NewFile.write(bytes, to: path, mode: mode, access: .exact(group: group))
-            try PosixFileSystem().syncDirectory(String(path[...path.lastIndex(of: "/")!]))
+            try PosixFileSystem().syncDirectory(path.splitAtLastSlash.directory ?? ".")
         } catch {
             throw CommandFailure("\(error)")
         }

@@ -36,7 +36,7 @@ struct StoreReplacement {
             if exists, stat(old, &status) != 0 || stat(Self.parent(of: old) + "/", &parent) != 0 {
                 throw StorageError(operation: "stat", path: old, code: errno)
             }
-            guard status.st_dev == parent.st_dev, !directories.contains(where: { $0.hasPrefix(old + "/") }) else {
+            guard status.st_dev == parent.st_dev, !directories.contains(where: { $0.hasBytePrefix(old + "/") }) else {
                 throw .incompatible(
                     path: old,
                     reason: "cannot be renamed, since it is a mount point or holds the store's other directory: move "
@@ -84,8 +84,10 @@ struct StoreReplacement {
     /// directory may be a mount point, or hold the other.
     func command(movingInto folder: String) -> String {
         let commands = directories.map { directory in
-            let outer = directories.first { directory.hasPrefix($0 + "/") } ?? directory
-            let target = (Self.path(of: outer, in: folder) + directory.dropFirst(outer.count)).shellQuoted
+            let outer = directories.first { directory.hasBytePrefix($0 + "/") } ?? directory
+            let target =
+                (Self.path(of: outer, in: folder)
+                + String(decoding: directory.utf8.dropFirst(outer.utf8.count), as: UTF8.self)).shellQuoted
             return
                 "mkdir -p -m 700 \(target) && find \(directory.shellQuoted) -maxdepth 1 -type f -exec mv -t \(target) {} +"
         }
@@ -100,6 +102,6 @@ struct StoreReplacement {
     }
 
     private static func parent(of path: String) -> String {
-        String(path[..<(path.lastIndex(of: "/") ?? path.startIndex)])
+        path.fields(separatedBy: "/").dropLast().joined(separator: "/")
     }
 }

@@ -237,7 +237,7 @@ package struct MetricsText {
         for peer in peers {
             // Announced names need not be unique, so a peer goes by its address until the log names it.
             let listed = status.members.first { $0.id == peer.id && !$0.nodeName.isEmpty }
-            let label = escaped(listed?.nodeName ?? peer.address)
+            let label = (listed?.nodeName ?? peer.address).backslashEscaped
             for (direction, link) in [("outgoing", peer.outgoing), ("incoming", peer.incoming)] {
                 text += "\(name){node_id=\"\(label)\",direction=\"\(direction)\"} \(link.isUp ? 1 : 0)\n"
             }
@@ -383,7 +383,7 @@ package struct MetricsText {
         _ name: String, _ help: String, _ members: [MemberStatus], value: (MemberStatus) -> String
     ) {
         header(name, help, "gauge")
-        for member in members { text += "\(name){node_id=\"\(escaped(member.nodeName))\"} \(value(member))\n" }
+        for member in members { text += "\(name){node_id=\"\(member.nodeName.backslashEscaped)\"} \(value(member))\n" }
     }
 
     /// One line for each level of the engine.
@@ -409,10 +409,6 @@ package struct MetricsText {
         }
         text += "\(name)_bucket{\(first)le=\"+Inf\"} \(histogram.count)\n"
         text += "\(name)_sum\(alone) \(Double(histogram.sum) / scale)\n\(name)_count\(alone) \(histogram.count)\n"
-    }
-
-    private func escaped(_ label: String) -> String {
-        label.replacing("\\", with: "\\\\").replacing("\"", with: "\\\"")
     }
 }
 

@@ -25,6 +25,11 @@ extension VikClient {
             guard (certificateFile == nil) == (keyFile == nil) else {
                 throw VikError(.invalidConfiguration, "certificateFile and keyFile must be given together")
             }
+            // Later errors name the path, but this may be the key itself.
+            for (name, path) in [("certificate", certificateFile), ("key", keyFile)] {
+                guard let path, !FileManager.default.fileExists(atPath: path) else { continue }
+                throw VikError(.invalidConfiguration, "cannot find the \(name) file: give its path, not its contents")
+            }
             // The program may change its directory before the files are read again.
             let paths = [caFile, certificateFile, keyFile].map { $0.map(Self.absolutePath) }
             trust = try APITrust(following: paths.compactMap(\.self)) { () throws(VikError) in

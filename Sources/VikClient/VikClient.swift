@@ -112,7 +112,7 @@ public struct VikClient: Sendable {
         guard configuration.maxConnections > 0 else {
             throw VikError(.invalidConfiguration, "maxConnections must be at least 1")
         }
-        let endpoints = try urls.map { url throws(VikError) in try endpoint(url) }
+        let endpoints = try urls.map { url throws(VikError) in try endpoint(url, usesTLS: configuration.tls != nil) }
         var configuration = configuration
         configuration.token = try configuration.token.map(checked)
         if configuration.tls != nil, let plain = endpoints.first(where: { !$0.isSecure }) {
@@ -130,16 +130,18 @@ public struct VikClient: Sendable {
         return token
     }
 
-    private static func endpoint(_ url: String) throws(VikError) -> APITarget {
+    private static func endpoint(_ url: String, usesTLS: Bool) throws(VikError) -> APITarget {
         guard !url.contains("@") else {
             throw VikError(.invalidConfiguration, "an endpoint must not contain a user name or password")
         }
         let text = trimmed(url).lowercased()
         do throws(ConnectionError) {
             return try APITarget(
-                url: text.dropLast(text.hasSuffix("/") ? 1 : 0), requiresPort: !text.contains("://"))
+                url: text.dropLast(text.hasSuffix("/") ? 1 : 0), requiresPort: !text.contains("://"),
+                defaultsToHTTPS: usesTLS)
         } catch {
-            throw VikError(.invalidConfiguration, "invalid endpoint \(url.debugDescription): \(error)")
+            let name: String = APITarget.quoted(url).map { " " + $0 } ?? ""
+            throw VikError(.invalidConfiguration, "invalid endpoint\(name): \(error)")
         }
     }
 

@@ -22,9 +22,9 @@ package struct APIClientCredentials: Sendable {
         authorityFile file: String?, client: (certificate: String, key: String)? = nil
     ) throws(CredentialFileError) {
         let folder = Self.isFolder(file) ? file : nil
-        let authorities = try Self.contents(folder == nil ? file : nil)
-        let certificate = try Self.contents(client?.certificate)
-        let key = try Self.contents(client?.key)
+        let authorities = try Self.contents(folder == nil ? file : nil, of: "-tls-ca-file")
+        let certificate = try Self.contents(client?.certificate, of: "-tls-cert-file")
+        let key = try Self.contents(client?.key, of: "-tls-key-file")
         let advice = TLSAdvice(authorityFile: file, certificateFile: client?.certificate)
         do throws(CredentialsError) {
             try self.init(authorities: authorities, folder: folder, certificate: certificate, key: key, advice)
@@ -75,12 +75,12 @@ package struct APIClientCredentials: Sendable {
         return status.st_mode & S_IFMT == S_IFDIR
     }
 
-    private static func contents(_ path: String?) throws(CredentialFileError) -> [UInt8]? {
+    private static func contents(_ path: String?, of flag: String) throws(CredentialFileError) -> [UInt8]? {
         guard let path else { return nil }
         do throws(PrivateFile.Failure) {
             return try PrivateFile.readUnchecked(path, maxBytes: maxFileBytes)
         } catch {
-            throw CredentialFileError(description: "\(path): \(error)")
+            throw CredentialFileError(description: "\(PrivateFile.label(flag, path)): \(error)")
         }
     }
 

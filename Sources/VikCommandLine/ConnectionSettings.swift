@@ -37,10 +37,11 @@ package struct ConnectionSettings: Sendable {
     }
 
     /// Takes each credential from its flag, or else from its environment variable.
-    package init(endpoints: [APITarget], flags: CredentialFlags) {
-        self.endpoints = endpoints
+    package init(endpoints: EndpointList, flags: CredentialFlags) {
         caFile = flags.tlsCAFile ?? Self.variable("VIKDB_TLS_CA_FILE")
         certificateFile = flags.tlsCertFile ?? Self.variable("VIKDB_TLS_CERT_FILE")
+        // Whoever has set up TLS does not mean to send a token in clear.
+        self.endpoints = endpoints.targets(defaultsToHTTPS: caFile != nil || certificateFile != nil)
         keyFile = flags.tlsKeyFile ?? Self.variable("VIKDB_TLS_KEY_FILE")
         token = flags.tokenFile.map(TokenSource.file) ?? .environment
         if flags.hasTLSFlag, !usesTLS {

@@ -18,7 +18,7 @@ package enum FlagValues {
     private static func path(_ text: String) throws -> String {
         guard text.hasPrefix("~") || text.hasPrefix("$"), access(text, F_OK) != 0 else { return text }
         throw ValidationError(
-            "'\(text)' was not expanded: write the full path, or ./\(text) if you mean it literally")
+            "its \(text.prefix(1)) was not expanded: write the full path, or begin it with ./ if you mean it literally")
     }
 
     /// Parses an integer in `range`.

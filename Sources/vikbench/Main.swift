@@ -51,7 +51,7 @@ enum Main {
             let code = Command.exitCode(for: error)
             let program = Command.configuration.commandName ?? "vikbench"
             let help = code == .validationFailure ? " (\(program) --help lists the flags)" : ""
-            printNotice(Command.message(for: error) + help)
+            printNotice(UsageMessage.redacted(Command.message(for: error), arguments: arguments) + help)
             Glibc.exit(code.rawValue)
         }
     }

@@ -11,11 +11,15 @@ package struct APITarget: Equatable, Sendable, CustomStringConvertible {
     /// The longest name in DNS (RFC 1035).
     private static let maxHostBytes = 253
 
-    /// Parses `http://host:port` or `https://host:port`. The scheme defaults to HTTP.
+    /// Parses `http://host:port` or `https://host:port`.
     ///
-    /// - Parameter requiresPort: if false, the port defaults to that of the scheme.
-    package init(url: some StringProtocol, requiresPort: Bool = true) throws(ConnectionError) {
-        isSecure = url.hasPrefix("https://")
+    /// - Parameters:
+    ///   - requiresPort: if false, the port defaults to that of the scheme.
+    ///   - defaultsToHTTPS: whether a URL without a scheme means HTTPS.
+    package init(url: some StringProtocol, requiresPort: Bool = true, defaultsToHTTPS: Bool = false)
+        throws(ConnectionError)
+    {
+        isSecure = url.hasPrefix("https://") || (defaultsToHTTPS && !url.hasPrefix("http://"))
         var rest = String(url).trimmingPrefix(isSecure ? "https://" : "http://")
         var port = requiresPort ? nil : isSecure ? 443 : 80
         if let colon = rest.lastIndex(of: ":"), !rest.hasSuffix("]") {
@@ -34,6 +38,11 @@ package struct APITarget: Equatable, Sendable, CustomStringConvertible {
             throw ConnectionError("expected http://host:port or https://host:port")
         }
         self.port = port
+    }
+
+    /// How an error names a URL that was rejected. Text of any other shape may be a secret in the wrong place.
+    package static func quoted(_ url: String) -> String? {
+        url.wholeMatch(of: #/[a-z]+://[\w.:/\[\]-]*/#) == nil ? nil : "'\(url)'"
     }
 
     /// `host:port`.

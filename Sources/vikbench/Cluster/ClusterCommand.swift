@@ -173,8 +173,8 @@ struct ClusterCommand: ParsableCommand {
     var dir: String?
     @Option(
         help: .value("url,…", "Benchmark these running nodes instead: http://host:port or https://host:port."),
-        transform: FlagValues.endpoints)
-    var target: [APITarget]?
+        transform: EndpointList.init)
+    var target: EndpointList?
     @Option(
         help: .value(
             "text", "What the keys for --target begin with. A token needs read and write on it.",

@@ -88,7 +88,7 @@ extension ClusterPlan.Subject {
     }
 
     /// The nodes of `--target`.
-    private static func running(_ targets: [APITarget], _ flags: ClusterCommand) throws -> TargetCluster {
+    private static func running(_ targets: EndpointList, _ flags: ClusterCommand) throws -> TargetCluster {
         guard flags.nodes == nil else {
             throw ValidationError("--nodes starts nodes and --target uses running ones: give only one of them")
         }

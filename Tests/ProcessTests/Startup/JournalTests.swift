@@ -20,7 +20,7 @@ extension ProcessTests {
 
         @Test func nodesLinesCarryTheirPriority() throws {
             let text = try Self.nodeLog(after: Self.journal)
-            #expect(text.contains(/(?m)^<4>\S+ warning -root-token-file/), "\(text)")
+            #expect(text.contains(/(?m)^<4>\S+ warning the file of -root-token-file/), "\(text)")
             #expect(text.contains(/(?m)^<5>\S+ notice API listening/), "\(text)")
             let json = try Self.nodeLog(after: Self.journal, flags: "-log-format json")
             #expect(json.hasPrefix(#"<4>{"time""#), "\(json)")

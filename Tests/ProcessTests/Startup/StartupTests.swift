@@ -9,7 +9,7 @@ extension ProcessTests {
             (["-node-id", "a"], "-cluster"),
             (["-cluster", "localhost:8081"], "-node-id"),
             (["-no-such-flag"], "-no-such-flag"),
-            (["stray"], "stray"),
+            (["stray"], "is unexpected"),
             (["-addr", "nonsense"], "-addr"),
             (["-memtable-max-size", "65535"], "64KiB"),
             (["-heartbeat", "55"], "steps of 10"),
@@ -34,7 +34,10 @@ extension ProcessTests {
             (["-node-id", "a", "-join", "localhost:8081", "-bootstrap-without", "localhost:1"], "needs -cluster"),
             (["-cluster-secret-file", "/none"], "-cluster-secret-file needs"),
             (["-advertise-replication", "localhost:8081"], "-advertise-replication needs"),
-            (["-node-id", "a", "-cluster", "localhost:8081", "-cluster-secret-file", "/none"], "/none: No such file"),
+            (
+                ["-node-id", "a", "-cluster", "localhost:8081", "-cluster-secret-file", "/none"],
+                "-cluster-secret-file: No such file"
+            ),
             (
                 ["-node-id", "a", "-cluster", "localhost:8081", "-cluster-secret-file", "/tmp"],
                 "/tmp: it is not a regular file"

@@ -2,9 +2,10 @@
 
 import pickle
 import ssl
+import threading
 
 import pytest
-from support import AUTHORITY, CERTIFICATES, IDENTITY, PATIENCE, Reply, success
+from support import AUTHORITY, CERTIFICATES, IDENTITY, PATIENCE, Reply, eventually, success
 
 import vikdb
 
@@ -116,6 +117,38 @@ def test_a_token_gets_exactly_its_rights(guarded_node):
         pass
     with pytest.raises(vikdb.AccessDenied, match="needs a token: pass token= or token_file="):
         vikdb.Client(url).get("shop/lock")
+
+
+def test_locks_and_mirrors_outlast_a_new_right_of_their_token(guarded_node):
+    url, token_command = guarded_node
+    token = token_command("create", "grows", "-allow", "read:grows/,write:grows/")
+    db, other = (vikdb.Client(url, token=token, timeout=PATIENCE) for _ in range(2))
+
+    def wait_for_the_lock():
+        with other.lock("grows/lock"):
+            other.put("grows/next", "served")
+
+    waiter = threading.Thread(target=wait_for_the_lock)
+    with db.mirror("grows/") as mirror:
+        with db.lock("grows/lock"):
+            waiter.start()
+            token_command("update", "grows", "-allow", "read:,write:grows/")
+        waiter.join()
+        eventually(lambda: "grows/next" in mirror.snapshot())
+
+
+def test_an_endpoint_without_a_scheme_uses_tls_if_that_is_configured(secure_node, key):
+    address = secure_node.removeprefix("https://")
+    assert vikdb.Client(address, ca_file=AUTHORITY, timeout=PATIENCE, **IDENTITY).increment(key) == 1
+
+
+@pytest.mark.parametrize(
+    "options", [{"endpoints": "ops.hunter2"}, {"endpoints": "a:1", "cert_file": AUTHORITY, "key_file": "hunter2\n"}]
+)
+def test_a_secret_in_the_wrong_place_is_not_repeated(options):
+    with pytest.raises(ValueError, match=r"invalid endpoint|key_file") as caught:
+        vikdb.Client(**options)
+    assert "hunter2" not in str(caught.value)
 
 
 @pytest.mark.parametrize("way", WAYS_TO_SAVE)

@@ -56,6 +56,15 @@ package enum PrivateFile {
         return try contents(descriptor, maxBytes: maxBytes)
     }
 
+    /// How a message names the file of a flag. Instead of a path, the flag may have been given the secret itself, so
+    /// the path appears only if it, or a directory that it names, exists.
+    package static func label(_ flag: String, _ path: String) -> String {
+        // Base64 may begin with a slash.
+        let directory: String? = path.splitAtLastSlash.directory.flatMap { $0.allSatisfy("/".contains) ? nil : $0 }
+        let isPath: Bool = [path, directory].compactMap(\.self).contains { access($0, F_OK) == 0 }
+        return isPath ? "\(flag) \(path)" : "the file of \(flag)"
+    }
+
     /// Reads a file without checking its owner or permissions. Blocks on a pipe.
     package static func readUnchecked(_ path: String, maxBytes: Int) throws(Failure) -> [UInt8] {
         let descriptor = open(path, O_RDONLY | O_CLOEXEC | O_NOCTTY)
@@ -73,7 +82,7 @@ package enum PrivateFile {
 
     private static func folder(of path: String) throws(Failure) -> Facts {
         var status = stat()
-        let folder = path.lastIndex(of: "/").map { String(path[...$0]) } ?? "."
+        let folder = path.splitAtLastSlash.directory ?? "."
         guard stat(folder, &status) == 0 else { throw lastError() }
         return Facts(status)
     }

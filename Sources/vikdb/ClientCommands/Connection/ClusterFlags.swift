@@ -15,7 +15,7 @@ package struct ClusterFlags: ParsableArguments {
     package init() {}
 
     /// Nil unless the flag was given.
-    package var endpoints: [APITarget]? { given.endpoints }
+    package var endpoints: EndpointList? { given.endpoints }
     /// Nil unless the flag was given. Commands differ in how long they wait by default.
     package var timeout: Duration? { given.timeout }
 
@@ -54,7 +54,7 @@ package struct ClusterFlags: ParsableArguments {
             throw CommandFailure("VIKDB_ENDPOINTS is empty: list the nodes' URLs, or unset it", status: EX_USAGE)
         }
         if !hasConnectionSetting, let node = InstalledNode() { return node.connection }
-        return ConnectionSettings(endpoints: try targets(), flags: given.credentials)
+        return ConnectionSettings(endpoints: try endpointList(), flags: given.credentials)
     }
 
     /// Any of them may be meant for another cluster than the one that this machine belongs to.
@@ -64,11 +64,11 @@ package struct ClusterFlags: ParsableArguments {
         return hasFlag || variables.contains { ConnectionSettings.variable("VIKDB_" + $0) != nil }
     }
 
-    private func targets() throws(CommandFailure) -> [APITarget] {
+    private func endpointList() throws(CommandFailure) -> EndpointList {
         if let endpoints { return endpoints }
         let text = ConnectionSettings.variable("VIKDB_ENDPOINTS") ?? "http://localhost:8080"
         do {
-            return try FlagValues.endpoints(text)
+            return try EndpointList(text)
         } catch {
             throw CommandFailure("VIKDB_ENDPOINTS: \(error)", status: EX_USAGE)
         }

@@ -1,5 +1,4 @@
 import ArgumentParser
-import VikClient
 import VikCommandLine
 
 /// The flags of ``ClusterFlags`` as they were given, without defaults from the environment.
@@ -8,10 +7,11 @@ struct ConnectionFlags: ParsableArguments {
         name: .both("endpoints"),
         help: .value(
             "url,…",
-            "Nodes to contact, as http://host:port or https://host:port. They are tried in order. "
-                + "Environment: VIKDB_ENDPOINTS.", default: "http://localhost:8080"),
-        transform: FlagValues.endpoints)
-    var endpoints: [APITarget]?
+            "Nodes to contact, as http://host:port or https://host:port. They are tried in order. With a "
+                + "CA or a client certificate, a missing scheme means https. Environment: VIKDB_ENDPOINTS.",
+            default: "http://localhost:8080"),
+        transform: EndpointList.init)
+    var endpoints: EndpointList?
 
     @OptionGroup var credentials: CredentialFlags
 

@@ -78,7 +78,9 @@ struct PutCommand: RemoteCommand {
     private func content() throws(CommandFailure) -> Data {
         if let value, value != "-" { return Data(value.utf8) }
         let file = file ?? "-"
-        let input: InputStream = try ClusterStatus.local { () throws(CommandFailure) in try InputStream(file) }
+        let input: InputStream = try ClusterStatus.local { () throws(CommandFailure) in
+            try InputStream(file, secretOf: "-file")
+        }
         let content = try ClusterStatus.local { () throws(CommandFailure) in
             try input.whole(limit: WireLimits.maxValueBytes)
         }

@@ -138,7 +138,7 @@ struct TransactionCommand: RemoteCommand {
 
     private func text() throws(CommandFailure) -> String {
         let text = try ClusterStatus.local { () throws(CommandFailure) in
-            try InputStream(file).whole(limit: Self.maxScriptBytes)
+            try InputStream(file, secretOf: "the script").whole(limit: Self.maxScriptBytes)
         }
         guard let text else {
             throw CommandFailure("the transaction exceeds the maximum size", status: ClusterStatus.rejected)

@@ -101,7 +101,7 @@ package struct TransactionScript {
         case ("delete", 1): operation = .delete(try key(words[0]))
         case ("delete-prefix", 1): operation = .deletePrefix(try key(words[0]))
         case ("increment", 2):
-            guard let amount = Int64(words[1]) else { throw Failure(sentence: "\"\(words[1])\" is not a whole number") }
+            guard let amount = Int64(words[1]) else { throw Failure(sentence: "the amount is not a whole number") }
             operation = .increment(try key(words[0]), by: amount)
         case ("touch", 3):
             let version = UInt64(words[2])
@@ -126,13 +126,13 @@ package struct TransactionScript {
         }
         func number() throws(Failure) -> UInt64 {
             guard let number = UInt64(words[3]) else {
-                throw Failure(sentence: "\"\(words[3])\" is not a whole number")
+                throw Failure(sentence: "the operand is not a whole number")
             }
             return number
         }
         if words[0] == "number" {
             guard let number = Int64(words[3]) else {
-                throw Failure(sentence: "\"\(words[3])\" is not a whole number of 64 bits")
+                throw Failure(sentence: "the operand is not a whole number of 64 bits")
             }
             return try .number(of: key(words[1]), comparison, number)
         }
@@ -144,7 +144,7 @@ package struct TransactionScript {
         case "version": try .version(of: key(words[1]), comparison, number())
         case "created": try .firstVersion(of: key(words[1]), comparison, number())
         case "writes": try .writeCount(of: key(words[1]), comparison, number())
-        default: throw Failure(sentence: "\"\(words[0])\" is not version, created, writes, value or number")
+        default: throw Failure(sentence: "expected version, created, writes, value or number after if")
         }
     }
 }

@@ -62,7 +62,6 @@ struct SetupInstallCommand: Subcommand {
             let mayBeInterrupted = installation.kind == .unchanged && installation.hasNeverRun
             guard installation.kind == .new || mayBeInterrupted || mustFound else { return }
             try start(layout)
-            if !bundle.isSecured || installation.founds { print(SetupInstructions.openClusterNotice) }
         }
     }
 
@@ -73,7 +72,7 @@ struct SetupInstallCommand: Subcommand {
         }
         let input: InputStream
         do throws(CommandFailure) {
-            input = try InputStream(file)
+            input = try InputStream(file, secretOf: "the bundle")
         } catch {
             throw CommandFailure(error.sentence)
         }

@@ -28,7 +28,12 @@ package enum StandardError {
     /// The maximum time to wait until the lines are read.
     private static let drainLimit: TimeAmount = .seconds(1)
 
+    /// Writes text that may come from users, without its control characters.
     package static func write(line: String) {
+        write(verbatim: LogText.escaped(line))
+    }
+
+    private static func write(verbatim line: String) {
         progressLine.withLock { progress in
             erase(&progress)
             writer.write(line: line)
@@ -37,7 +42,7 @@ package enum StandardError {
 
     /// Writes a line that has this priority in systemd's journal.
     package static func write(line: String, level: Logger.Level) {
-        write(line: Journal.marked(line, as: level))
+        write(verbatim: Journal.marked(line, as: level))
     }
 
     /// Reports something that does not stop a command.
@@ -60,7 +65,7 @@ package enum StandardError {
         progressLine.withLock { progress in
             guard !line.isEmpty else { return erase(&progress) }
             // A line that wraps cannot be replaced.
-            writer.write(text: eraseRow + Terminal.cut(line, to: columns - 1))
+            writer.write(text: eraseRow + Terminal.cut(LogText.escaped(line), to: columns - 1))
             progress = .shown
         }
     }
@@ -95,7 +100,7 @@ package enum StandardError {
 
     /// Ends the process with an error of the program as a whole.
     package static func reject(_ sentence: String, status: Int32) -> Never {
-        end("vikdb: \(sentence)", status: status)
+        end("vikdb: \(LogText.escaped(sentence))", status: status)
     }
 
     /// Installs an exit handler that reports lost standard output, and changes a successful exit status to 74. This is

@@ -1,5 +1,6 @@
 import Glibc
 import NIOCore
+import VikNetwork
 import VikPlatform
 
 /// A file or pipe that a command reads sequentially. Calls block.
@@ -9,11 +10,16 @@ package final class InputStream {
     package let path: String
     private let descriptor: Int32
 
-    /// - Parameter path: `-` for standard input.
-    package init(_ path: String) throws(CommandFailure) {
+    /// - Parameters:
+    ///   - path: `-` for standard input.
+    ///   - flag: the flag or operand, if the file may hold a secret that could have been given in its place.
+    package init(_ path: String, secretOf flag: String? = nil) throws(CommandFailure) {
         self.path = path == "-" ? "standard input" : path
         descriptor = path == "-" ? STDIN_FILENO : open(path, O_RDONLY | O_CLOEXEC)
-        guard descriptor >= 0 else { throw CommandFailure("\(path): \(errorText(errno))", status: 2) }
+        guard descriptor >= 0 else {
+            let cause: String = errorText(errno)
+            throw CommandFailure("\(flag.map { PrivateFile.label($0, path) } ?? path): \(cause)", status: 2)
+        }
     }
 
     deinit {
@@ -87,7 +93,7 @@ package final class OutputStream {
             descriptor = open(path, O_WRONLY | O_CLOEXEC)
         } else {
             let target = exists ? Self.resolved(path) : path
-            let parent = target.lastIndex(of: "/").map { String(target[...$0]) } ?? "."
+            let parent = target.splitAtLastSlash.directory ?? "."
             self.path = target
             directory = parent
             let file = open(parent, O_WRONLY | Self.unnamed | O_CLOEXEC, 0o600)

@@ -62,7 +62,7 @@ enum ArchiverProgram {
 
     private static func fail(_ reason: String, at location: ArchiveLocation) {
         abandonWork(at: location)
-        StandardError.end("vikdb backup: \(reason)", status: 1)
+        StandardError.end("vikdb backup: \(LogText.escaped(reason))", status: 1)
     }
 
     private static func shortfall(of archiver: Archiver) -> String {

@@ -43,7 +43,7 @@ enum CredentialFiles {
             do throws(PrivateFile.Failure) {
                 return try PrivateFile.read(file.path, maxBytes: maxCertificateBytes, isPublic: isPublic)
             } catch {
-                throw .flags("\(file.flag) \(file.path): \(error)")
+                throw .flags("\(PrivateFile.label(file.flag, file.path)): \(error)")
             }
         }
     }
@@ -53,7 +53,7 @@ enum CredentialFiles {
         do {
             return try TokenFile.rootToken(at: path)
         } catch {
-            throw .flags("-root-token-file \(path): \(error)")
+            throw .flags("\(PrivateFile.label("-root-token-file", path)): \(error)")
         }
     }
 
@@ -62,7 +62,7 @@ enum CredentialFiles {
         do {
             return try ClusterSecret.parse(try PrivateFile.read(path, maxBytes: ClusterSecret.maxFileBytes))
         } catch {
-            throw .flags("-cluster-secret-file \(path): \(error)")
+            throw .flags("\(PrivateFile.label("-cluster-secret-file", path)): \(error)")
         }
     }
 }

@@ -49,6 +49,7 @@ package struct SettingSources {
     private static let maxFileBytes = 1 << 20
 
     private let settings: [Setting]
+    let commandLine: [String]
     /// All arguments, in order of increasing precedence.
     let arguments: [String]
     /// Warnings to log about the settings.
@@ -56,6 +57,7 @@ package struct SettingSources {
 
     /// - Throws: ``Misuse`` if a file cannot be read, or contains anything other than flags and their values.
     init(commandLine: [String]) throws(Misuse) {
+        self.commandLine = commandLine
         let environment = try Self.environment()
         var settings: [Setting] = []
         var notes: [String] = []
@@ -122,7 +124,9 @@ package struct SettingSources {
 
     private static func unknown(_ setting: Setting, among flags: [String]) -> Misuse {
         let advice = Suggestion.text("-", setting.name, among: flags)
-        return Misuse(sentence: "\(setting.origin): there is no flag -\(setting.name)\(advice)")
+        // The file may be one of the node's secrets.
+        let name: String = UsageMessage.looksLikeName(setting.name) ? "-\(setting.name)" : "with that name"
+        return Misuse(sentence: "\(setting.origin): there is no flag \(name)\(advice)")
     }
 
     /// Where the flag named in an error message was set, or nil if on the command line.
@@ -173,12 +177,10 @@ package struct SettingSources {
         var variable = environ
         while let text = variable.pointee.map({ String(cString: $0) }) {
             variable += 1
-            guard text.hasPrefix(prefix), let equals = text.firstIndex(of: "=") else { continue }
-            let name = text[text.index(text.startIndex, offsetBy: prefix.count)..<equals]
-            settings.append(
-                try Setting(
-                    name.lowercased().replacing("_", with: "-"), text[text.index(after: equals)...],
-                    from: String(text[..<equals]), .environment))
+            let parts: [String] = text.fields(separatedBy: "=", maxSplits: 1)
+            guard text.hasPrefix(prefix), parts.count == 2 else { continue }
+            let name: String = parts[0].dropFirst(prefix.count).lowercased().replacing("_", with: "-")
+            settings.append(try Setting(name, parts[1][...], from: parts[0], .environment))
         }
         return settings.sorted { $0.name < $1.name }
     }
@@ -187,7 +189,7 @@ package struct SettingSources {
     private static func read(_ path: String) throws(Misuse) -> [Setting] {
         let text: String
         do throws(CommandFailure) {
-            guard let whole = try InputStream(path).whole(limit: maxFileBytes) else {
+            guard let whole = try InputStream(path, secretOf: "the settings").whole(limit: maxFileBytes) else {
                 throw CommandFailure("\(path) is too large")
             }
             text = String(decoding: SavedText.plain(Array(whole.readableBytesView)), as: UTF8.self)

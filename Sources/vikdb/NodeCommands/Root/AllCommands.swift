@@ -1,5 +1,6 @@
 import ArgumentParser
 import VikClientCommands
+import VikCommandLine
 import VikPlatform
 
 /// The root command. Without a subcommand, the program runs a node.
@@ -108,7 +109,8 @@ package struct AllCommands: ParsableCommand {
     package static func read(_ arguments: [String], _ settings: SettingSources?) throws(Misuse) -> any ParsableCommand {
         if !areForNode(arguments), !names.contains(arguments[0]) {
             let advice = Suggestion.text("", arguments[0], among: names)
-            throw Misuse(sentence: "there is no command \"\(arguments[0])\"\(advice) (vikdb -help lists them)")
+            let name: String = UsageMessage.looksLikeName(arguments[0]) ? "\"\(arguments[0])\"" : "with that name"
+            throw Misuse(sentence: "there is no command \(name)\(advice) (vikdb -help lists them)")
         }
         try requireSeparatorBeforeProgram(in: arguments)
         try requireHelpAlone(in: arguments)
@@ -119,9 +121,13 @@ package struct AllCommands: ParsableCommand {
             try settings?.requireKnownFlags()
             let name = name(ofCommandIn: arguments)
             // The parser may report a missing argument when the real cause is a misspelled flag.
-            let message = misspelledFlag(in: arguments) ?? message(for: error)
+            let message =
+                misspelledFlag(in: arguments)
+                ?? UsageMessage.redacted(
+                    message(for: error), arguments: settings?.commandLine ?? arguments,
+                    takesValues: ["put", "register"].contains(name))
             let origin = settings?.origin(of: message).map { "\($0): " } ?? ""
-            // The parser quotes an invalid value, which may be a URL with a password.
+            // The reason may quote an entry of a list, which may be a URL with a password.
             let text = message.replacing(/:[^\s']*@/, with: ":…@")
             throw Misuse(sentence: "\(origin)\(text) (vikdb \(name) -help lists the flags)")
         }
@@ -133,7 +139,7 @@ package struct AllCommands: ParsableCommand {
         let (flags, operands) = split(arguments.dropFirst(), of: command)
         let hasKeyFlag: Bool = flags.contains { $0.name == "key" }
         guard let program = operands.dropFirst(hasKeyFlag ? 0 : 1).first else { return }
-        let example = LogText.escaped("vikdb \(arguments[0]) … -- \(program.shellQuoted) …")
+        let example = "vikdb \(arguments[0]) … -- \(UsageMessage.looksLikeName(program) ? program : "COMMAND") …"
         let advice = "expected one key or prefix, and any command after --, as in \(example)"
         throw Misuse(sentence: misspelledFlag(in: Array(arguments.prefix { $0 != program })) ?? advice)
     }
@@ -171,7 +177,8 @@ package struct AllCommands: ParsableCommand {
         let hasAction: Bool = ClientCommands.actions(ofCommand: name).contains(operands.first ?? "")
         guard operands.count > (hasAction ? 1 : 0) || flags.contains(where: { $0.value == flag }) else { return }
         throw Misuse(
-            sentence: "nothing was done, because \(LogText.escaped(flag)) asks for help: run vikdb \(name) -help for "
+            sentence:
+                "nothing was done, because \(flag.prefix { $0 != "=" }) asks for help: run vikdb \(name) -help for "
                 + "that, or put -- before a key or value that begins with a dash")
     }
 

@@ -15,7 +15,7 @@ class Endpoint:
     port: int
 
     @classmethod
-    def parse(cls, url: str) -> "Endpoint":
+    def parse(cls, url: str, default_scheme: str = "http") -> "Endpoint":
         if not isinstance(url, str):
             raise TypeError(f'an endpoint must be a str such as "http://host:8080", not {type(url).__name__}')
         if "@" in url:
@@ -25,8 +25,10 @@ class Endpoint:
             scheme, host, digits = match.groups()
             port = int(digits) if digits else {"http": 80, "https": 443}.get(scheme, 0)
             if 0 < port < 65536:
-                return cls(scheme or "http", host.strip("[]"), port)
-        raise ValueError(f"invalid endpoint {url!r}: write http://host:port or https://host:port")
+                return cls(scheme or default_scheme, host.strip("[]"), port)
+        # Text of any other shape may be a secret in the wrong place.
+        name = f" {url!r}" if re.fullmatch(r"[a-z]+://[\w.:/\[\]-]*", url) else ""
+        raise ValueError(f"invalid endpoint{name}: write http://host:port or https://host:port")
 
     @classmethod
     def of_redirect(cls, location: str) -> "Endpoint | None":

@@ -72,7 +72,9 @@ class Settings:
         key_file: FilePath | None,
         ssl_context: ssl.SSLContext | None,
     ) -> None:
-        self.endpoints = _parse_endpoints(endpoints)
+        # Whoever has set up TLS does not mean to send a token in clear.
+        has_tls = any(setting is not None for setting in (ssl_context, ca_file, cert_file))
+        self.endpoints = _parse_endpoints(endpoints, has_tls)
         self.has_explicit_endpoints = endpoints is not None
         self.timeout = seconds(timeout, "timeout")
         if not 0 < self.timeout <= MAX_TIMEOUT:
@@ -113,7 +115,7 @@ def _is_in_environment(endpoints: list[Endpoint]) -> bool:
         return False
 
 
-def _parse_endpoints(urls: str | Iterable[str] | None) -> list[Endpoint]:
+def _parse_endpoints(urls: str | Iterable[str] | None, has_tls: bool = False) -> list[Endpoint]:
     if urls is None:
         urls = os.environ.get("VIKDB_ENDPOINTS", _DEFAULT_ENDPOINT)
         # A script has probably failed to fill it in, and does not mean this machine.
@@ -121,7 +123,8 @@ def _parse_endpoints(urls: str | Iterable[str] | None) -> list[Endpoint]:
             raise ValueError(f"VIKDB_ENDPOINTS is empty: list the nodes in it, or unset it to use {_DEFAULT_ENDPOINT}")
     if isinstance(urls, str):
         urls = [url for url in urls.split(",") if url.strip()]
-    endpoints = list(dict.fromkeys(map(Endpoint.parse, urls)))
+    scheme = "https" if has_tls or _variable("VIKDB_TLS_CA_FILE") or _variable("VIKDB_TLS_CERT_FILE") else "http"
+    endpoints = list(dict.fromkeys(Endpoint.parse(url, scheme) for url in urls))
     if not endpoints:
         raise ValueError('pass at least one endpoint, such as "http://localhost:8080"')
     if len({endpoint.scheme for endpoint in endpoints}) > 1:

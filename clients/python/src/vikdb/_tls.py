@@ -13,6 +13,10 @@ class TlsFiles:
     def __init__(self, ca_file: FilePath | None, cert_file: FilePath | None, key_file: FilePath | None) -> None:
         if (cert_file is None) != (key_file is None):
             raise ValueError("set both cert_file (VIKDB_TLS_CERT_FILE) and key_file (VIKDB_TLS_KEY_FILE), or neither")
+        # Later errors name the path, but this may be the key itself.
+        for name, file in (("cert_file", cert_file), ("key_file", key_file)):
+            if file is not None and not os.path.exists(file):
+                raise ValueError(f"cannot find the {name}: give its path, not its contents")
         # The program may change its directory before the files are read again.
         self._ca, self._cert, self._key = (
             None if file is None else os.path.abspath(file) for file in (ca_file, cert_file, key_file)

@@ -52,7 +52,8 @@ extension Flags {
         guard let path = main.rootTokenFile else { return }
         if FileVersion(path) == nil {
             credentials.warnings.append(
-                "-root-token-file \(path) does not exist, so there is no root token until it does")
+                PrivateFile.label("-root-token-file", path) + " does not exist, so there is no root token until it does"
+            )
         }
         // If a reload fails, other credentials stay in use. The root token grants access, so it falls back to none.
         var loaded = try LiveFiles.reading(

@@ -2,7 +2,7 @@
 #
 #     docker compose up --wait
 #     curl http://localhost:8080/cluster/status        # also at 8082 and 8084
-#     docker compose exec node1 vikdb token list -token-file /etc/vikdb/root.token
+#     docker compose exec node1 vikdb status
 name: vikdb
 
 x-node: &node
@@ -18,12 +18,11 @@ x-settings:
   # With VIKDB_START=JOIN, empty nodes never found a cluster. Set that for a recovery: see docs/disaster-recovery.md.
   - &members VIKDB_FLAG_${VIKDB_START:-CLUSTER}=node1:8081,node2:8081,node3:8081
   - &secret VIKDB_FLAG_CLUSTER_SECRET_FILE=/etc/vikdb/cluster.secret
-  - &root-token VIKDB_FLAG_ROOT_TOKEN_FILE=/etc/vikdb/root.token
   # External clients cannot resolve the nodes' names, so they cannot be redirected.
   - &forwarding VIKDB_FLAG_FORWARD_WRITES=true
 
 services:
-  # Generates the cluster secret and the root token on the first run.
+  # Generates the cluster secret on the first run.
   secret:
     image: vikdb
     pull_policy: never
@@ -37,7 +36,6 @@ services:
       - |
         umask 077
         test -s cluster.secret || vikdb secret >cluster.secret
-        test -e root.token || echo "root.$$(vikdb secret)" >root.token
     working_dir: /etc/vikdb
     volumes: [secret:/etc/vikdb]
 
@@ -46,7 +44,6 @@ services:
     environment:
       - *members
       - *secret
-      - *root-token
       - *forwarding
       - VIKDB_FLAG_NODE_ID=node1
       - VIKDB_FLAG_ADVERTISE_REPLICATION=node1:8081
@@ -58,7 +55,6 @@ services:
     environment:
       - *members
       - *secret
-      - *root-token
       - *forwarding
       - VIKDB_FLAG_NODE_ID=node2
       - VIKDB_FLAG_ADVERTISE_REPLICATION=node2:8081
@@ -70,7 +66,6 @@ services:
     environment:
       - *members
       - *secret
-      - *root-token
       - *forwarding
       - VIKDB_FLAG_NODE_ID=node3
       - VIKDB_FLAG_ADVERTISE_REPLICATION=node3:8081

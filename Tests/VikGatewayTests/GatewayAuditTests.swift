@@ -76,7 +76,7 @@ import VikWire
             let question = [foreign, "Access-Control-Request-Method: PUT"]
             #expect(client.request("OPTIONS", "/kv/a2V5", headers: question)?.status == 403)
             #expect(client.request("POST", "/cluster/leader", headers: ["Via: 1.1 proxy"])?.status == 403)
-            client.send("HEAD /kv/a2V5 HTTP/1.1\r\nHost: evil.example\r\n\r\n")
+            client.send("HEAD /kv/a2V5 HTTP/1.1\r\nHost: evil.example\r\nAccept-Language: en\r\n\r\n")
             #expect(client.response(toHead: true)?.status == 403)
         }
         options.adminAccess = .nobody

@@ -141,8 +141,9 @@ import VikWire
         let node = try ShellHarness(members: 3)
         node.elect()
         node.run(.log, .apply)
-        _ = node.engine.stateMachine.tokens.apply(.create(name: "ops", Self.secret, Rights([.admin])), at: 2)
-        _ = node.engine.stateMachine.tokens.apply(.delete(name: "ops"), at: 3)
+        _ = node.engine.stateMachine.tokens.apply(
+            .create(name: "ops", Self.secret, Rights([.admin])), at: 2, level: .newest)
+        _ = node.engine.stateMachine.tokens.apply(.delete(name: "ops"), at: 3, level: .newest)
         let change = node.administer(.remove(nodeName: "node3"), stamp: AuthorizationStamp(token: 2, version: 2))
         node.run()
         guard case .notChanged(.busy(let why))? = node.outcome(of: change), why.contains("tokens") else {

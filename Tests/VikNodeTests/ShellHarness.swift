@@ -38,7 +38,7 @@ final class ShellHarness {
         members: Int = 1, options: NodeOptions = ShellHarness.impatient,
         logOptions: LogOptions = ShellHarness.smallSegments,
         engineOptions: EngineOptions = EngineOptions(), fileSystem: MemoryFileSystem = MemoryFileSystem(),
-        meetsOthers: Bool = true, bootstrapWithout: [Int] = [], appliesAtOnce: Bool = false
+        meetsOthers: Bool = true, bootstrapWithout: [Int] = [], appliesAtOnce: Bool = false, hasRootToken: Bool = false
     ) throws {
         var options = options
         if !appliesAtOnce { options.maxDirectOperations = 0 }
@@ -51,10 +51,11 @@ final class ShellHarness {
             logDirectory: "/wal", tableDirectory: "/tables", fileSystem: fileSystem, logOptions: logOptions,
             engineOptions: engineOptions)
         engine = recovered.engine
-        let own = MemberIdentity(
+        var own = MemberIdentity(
             id: Self.member(1), store: stores.id, nodeName: "node1",
             address: members > 1 ? try HostPort.parse(Self.address(1)) : nil,
             apiAddress: APIAddress(Self.apiAddress(1)))
+        own.hasRootToken = hasRootToken
         let identity = NodeIdentity(
             own, cluster: (1...members).map(Self.address), bootstrapWithout: bootstrapWithout.map(Self.address))
         board = StatusBoard(NodeStatus(isReplicated: members > 1, nodeID: "node1"))

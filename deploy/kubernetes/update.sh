@@ -23,13 +23,8 @@ evict() {
 # shellcheck disable=SC2016  # The shell in the pod expands these.
 check_links() {
     kube exec "$1" --container vikdb -- sh -c '
-        [ ! -s /etc/vikdb/root.token ] || export VIKDB_TOKEN_FILE=/etc/vikdb/root.token
-        vikdb health -links && { [ "$1" -lt 3 ] || vikdb health -can-stop; }
-        case $? in
-            0 | 64) ;;        # Before 0.8, there is no -can-stop.
-            5) sleep 45 ;;    # Denied for lack of a root token, so give the links time.
-            *) exit 1 ;;
-        esac' sh "$replicas" </dev/null >/dev/null
+        export VIKDB_TOKEN_FILE=/etc/vikdb/root.token
+        vikdb health -links && { [ "$1" -lt 3 ] || vikdb health -can-stop; }' sh "$replicas" </dev/null >/dev/null
 }
 
 # A damaged node may not start again, and replacing a pod may destroy the only good copy of some data.
@@ -37,7 +32,8 @@ check_links() {
 stop_at_findings() {
     local pod health findings
     for pod in "$@"; do
-        health=$(kube exec "$pod" --container vikdb -- sh -c 'vikdb health 2>&1 || true' </dev/null 2>&1) || return
+        health=$(kube exec "$pod" --container vikdb -- \
+            sh -c 'vikdb health -token-file /etc/vikdb/root.token 2>&1 || true' </dev/null 2>&1) || return
         if findings=$(grep 'check failed:' <<<"$health"); then
             printf 'Stopping the update, because of %s:\n%s\n' "$pod" "$findings" >&2
             exit 1

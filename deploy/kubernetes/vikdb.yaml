@@ -169,12 +169,10 @@ spec:
                   - sh
                   - -c
                   - |
-                    [ ! -s /etc/vikdb/root.token ] || export VIKDB_TOKEN_FILE=/etc/vikdb/root.token
+                    export VIKDB_TOKEN_FILE=/etc/vikdb/root.token
                     [ ! -w /proc/1/fd/2 ] || exec >/proc/1/fd/2 2>&1
                     # The disruption budget counts ready pods, but a majority also needs its links.
                     vikdb health -can-stop -timeout 90s
-                    # If that was denied for lack of a root token, give the links time.
-                    [ $? != 5 ] || sleep 45
                     vikdb transfer -from-self
                     # Services take a few seconds to notice that a node is stopping.
                     sleep 5
@@ -204,7 +202,6 @@ spec:
                   name: vikdb
               - secret:
                   name: vikdb-root
-                  optional: true
               - secret:
                   name: vikdb-tls
                   optional: true

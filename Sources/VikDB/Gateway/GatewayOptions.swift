@@ -10,6 +10,9 @@ package struct GatewayOptions: Sendable, Equatable {
     /// Who may change the members and transfer leadership here.
     package var adminAccess = AdminAccess.loopback
     package var browserRules = BrowserRules()
+    /// No setting of this listener mentions another machine. It then rejects other machines, unless a member is on one
+    /// or tokens are enforced (invariant 58).
+    package var mayBeLocal: Bool = false
     /// Requests that take at least this long are logged (`-slow-request`); nil disables this.
     package var slowThreshold: TimeAmount?
     /// The total connection limit. Beyond it, the address with the most connections loses one. ``ConnectionBudget``

@@ -94,6 +94,8 @@ package enum JobResult: Sendable {
     indirect case staleRecords(StaleRecordScan?)
     /// The fetch lane looked up how far back history reaches; nil if it could not.
     case historyExtent(HistoryExtent?)
+    /// A lower bound of ``NodeStatus/recentIndex``.
+    case recentIndex(LogIndex)
     /// The fetch lane looked for a write that is not archived.
     indirect case archiveScan(ArchiveScan)
     /// The fetch lane fetched old entries for a follower.

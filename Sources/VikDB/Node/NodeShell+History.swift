@@ -45,6 +45,22 @@ extension NodeShell {
         }
     }
 
+    /// Moves the limit for tokens without the right to history. Called once per round of housekeeping.
+    func ageRecentIndex() {
+        guard phase == .running else { return }
+        // A watch must be able to follow the read whose version it starts from.
+        let length: NodeDuration = max(options.watchHistory, .seconds(1))
+        let engine: Engine = lanes.engine
+        let usesTokens: Bool = engine.stateMachine.tokens.version > 0
+        guard history.ageRecentIndex(applied: applied, length: length, usesTokens: usesTokens, now: now) else { return }
+        lanes.runRead(.fetch) { () throws(StorageError) in
+            var timeline = try HistoryTimeline(engine.view())
+            return .job(.recentIndex(try timeline.index(olderThanLastLabelBy: .milliseconds(length.milliseconds))))
+        } onError: { _ in
+            .job(.recentIndex(0))
+        }
+    }
+
     /// Whether the cluster has no label at all, and this leader can log one. No time before the first label can be
     /// read, so that label must not wait for a write, which may be the very one that someone wants to undo.
     private var needsFirstLabel: Bool {

@@ -27,6 +27,7 @@ extension NodeShell {
     }
 
     func serveReads() {
+        guard !holdsReadsForEnforcement else { return }
         reads.serve(applied: applied, now: now, &replies)
         while let (isStale, caller) = reads.takeDueBackup() {
             backups.begin(isStale: isStale, caller, &core, now: now, &replies)

@@ -15,6 +15,7 @@ extension NodeShell {
         discardLog()
         raiseLevel()
         keepHistory()
+        ageRecentIndex()
         keepChecks()
         staggerFlushes()
         relocate()

@@ -179,8 +179,10 @@ extension NodeShell {
         }
     }
 
-    /// Whether this leader has applied every entry of its log that may revoke something.
-    func knowsNewestTokens() -> Bool { level < .tokens || writes.areRevocationsApplied(&core, applied: applied) }
+    /// Whether this leader has applied every entry that may revoke something, including one that it has yet to propose.
+    func knowsNewestTokens() -> Bool {
+        level < .tokens || (!awaitsEnforcement && writes.areRevocationsApplied(&core, applied: applied))
+    }
 
     private func proposeAsLeader() {
         guard knowsNewestTokens() else {

@@ -55,6 +55,10 @@ package final class NodeShell {
 
     // The cluster.
     var discovery: ClusterDiscovery
+    /// Whether no key had ever been written to the tables when the node started.
+    let startedUnused: Bool
+    /// The term in which this leader has proposed that its new cluster enforces tokens.
+    var enforcingTerm: Term = 0
 
     // Snapshots.
     var outgoing: OutgoingSnapshots
@@ -102,6 +106,7 @@ package final class NodeShell {
         history = HistoryUpkeep(
             wallClock: wallClock, steadyClock: steadyClock ?? clock, replayedThrough: recovered.state.lastIndex)
         self.clock = clock
+        startedUnused = recovered.startedUnused
         var random = SplitMix64(seed: seed)
         self.identity = identity
         self.options = options
@@ -272,6 +277,7 @@ package final class NodeShell {
         case .renewalsPredicted(let predictions): applier.renewals.finishJob(predictions)
         case .staleRecords(let scan): expiry.finish(scan, isDiskFull: disk.isFull, now: now)
         case .historyExtent(let extent): history.finishLookup(extent)
+        case .recentIndex(let index): history.finishRecentLookup(index)
         case .archiveScan(let scan): archive.finish(scan, now: now, wallTime: history.wallClock?())
         case .fetched(let entries, let member):
             // The log no longer has them, so the member needs a snapshot.
@@ -301,6 +307,7 @@ package final class NodeShell {
         switch phase {
         case .running, .draining:
             labelNewTerm()
+            enforceTokensIfNew()
             propose()
             if expiry.isStepDue { keepTime() }
             expiry.noteStepTaken()

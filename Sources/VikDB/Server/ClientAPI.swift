@@ -14,6 +14,8 @@ import VikWire
 package struct ClientAPI: Sendable {
     /// The port of `-addr`; nil without such a listener.
     package let port: Int?
+    /// ``GatewayOptions/mayBeLocal`` of `-addr`.
+    let mayBeLocal: Bool
     /// Nil without `-audit-log`.
     package let auditLog: AuditLog?
     let group: MultiThreadedEventLoopGroup
@@ -30,15 +32,19 @@ package struct ClientAPI: Sendable {
         for address in [settings.apiListen, settings.adminListen].compactMap(\.self) {
             options.browserRules.addHost(of: "\(address)")
         }
+        options.browserRules.usesHTTPS = settings.apiCredentials != nil
         var adminOptions = options
         adminOptions.adminAccess = .everyone
+        options.mayBeLocal = settings.mayBeLocal(at: settings.apiListen)
+        adminOptions.mayBeLocal = settings.mayBeLocal(at: settings.adminListen)
         let budget = ConnectionBudget(maxConnections: options.maxConnections)
         do throws(StartError) {
             let server = try bind(settings.apiListen, "-addr", options, budget, settings, auditLog, group, logger)
             let admin = try bind(
                 settings.adminListen, "-admin-addr", adminOptions, budget, settings, auditLog, group, logger)
             return ClientAPI(
-                port: server?.port, auditLog: auditLog, group: group, servers: [server, admin].compactMap(\.self))
+                port: server?.port, mayBeLocal: options.mayBeLocal, auditLog: auditLog, group: group,
+                servers: [server, admin].compactMap(\.self))
         } catch {
             try? group.syncShutdownGracefully()
             throw error

@@ -141,9 +141,10 @@ extension Node {
         var bootstrapWithout: [HostPort] = []
         if case .bootstrap(let founders) = settings.replication?.start { bootstrapWithout = founders.bootstrapWithout }
         let apiAddress = settings.announcedAPIAddress(own: own.address, boundPort: apiPort)
-        let member = MemberIdentity(
+        var member = MemberIdentity(
             id: own.id, store: store, nodeName: settings.replication?.nodeName ?? Member.loneName, address: own.address,
             apiAddress: APIAddress(apiAddress.description, isSecure: settings.apiCredentials != nil))
+        member.hasRootToken = settings.rootToken?.current != nil
         return NodeIdentity(
             member, cluster: own.founders, bootstrapWithout: bootstrapWithout.map(\.description), joined: own.joined,
             addressChanges: settings.replication?.addressChanges ?? AddressChanges())

@@ -135,6 +135,9 @@ extension LoopInbox.Offer {
 }
 
 extension Node {
+    /// Whether it serves only clients on its own machine at the moment (invariant 58).
+    package var isLocal: Bool { api.mayBeLocal && tokens.policy.mode != .enforce && !status.hasRemoteMembers }
+
     /// The probe results, and a short description of the node's state.
     package var health: (isLive: Bool, isReady: Bool, status: String) {
         let status = status.reportable

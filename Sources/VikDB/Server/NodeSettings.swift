@@ -25,6 +25,8 @@ package struct NodeSettings: Sendable {
     package var apiCredentials: Rotating<APICredentials>?
     /// From `-root-token-file`; it holds nil while the file is empty.
     package var rootToken: Rotating<Token?>?
+    /// Whether only the user's decision, such as a published port, lets other machines reach the node.
+    package var isInContainer: Bool = false
     /// `-audit-log` and `-audit-writes`
     package var auditLog: String?
     package var auditsWrites = false
@@ -116,6 +118,18 @@ package struct NodeSettings: Sendable {
         case .joining(let join) where join.advertised == address: join.port
         default: nil
         }
+    }
+
+    /// Whether the listener at this address gets ``GatewayOptions/mayBeLocal``.
+    package func mayBeLocal(at listener: HostPort?) -> Bool {
+        var addresses: [HostPort?] = [listener, apiListen, apiAdvertised]
+        switch replication?.start {
+        case .bootstrap(let founders): addresses += founders.cluster + [founders.advertised].compactMap(\.self)
+        case .joining(let join): addresses += join.members + [join.advertised].compactMap(\.self)
+        case nil: break
+        }
+        let namesOtherHost: Bool = addresses.compactMap(\.self).contains { !$0.host.isEmpty && !$0.isLoopback }
+        return !namesOtherHost && !isInContainer && apiCredentials?.current.requiresClientCertificates != true
     }
 
     /// Makes the node ask these members for its identity before it relies on anything else. Used when an earlier run

@@ -62,6 +62,11 @@ extension NodeStatus {
         return age > limit ? "the node hangs: its loop has not run for \(age.wholeSeconds) s" : nil
     }
 
+    /// Whether any member has an address beyond loopback.
+    package var hasRemoteMembers: Bool {
+        isReplicated && members.contains { (try? HostPort.parse($0.address))?.isLoopback == false }
+    }
+
     /// The first reason why the node cannot serve, if any.
     package var complaint: String? { trouble ?? diskStall ?? applyStall ?? commitStall }
 
@@ -151,6 +156,8 @@ package struct NodeStatus: Sendable, Equatable {
     package var firstLogIndex: LogIndex = 1
     /// How far back history reaches, as of the last second; nil while none is kept.
     package var history: HistoryExtent?
+    /// The state of `-watch-history` ago. A token needs the right to history for earlier ones.
+    package var recentIndex: LogIndex = 0
     /// `-history-max`, or less if the disk has no room for that.
     package var maxHistoryBytes: UInt64 = 0
     /// As of the last second; nil unless an archiver has reported.

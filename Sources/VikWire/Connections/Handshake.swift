@@ -47,6 +47,8 @@ package struct HelloFeatures: OptionSet, Sendable {
     package static let spaceReports = HelloFeatures(rawValue: 1 << 9)
     /// The sender checks its copy at a no-op, and knows the ``PeerRequest``s for checks.
     package static let checks = HelloFeatures(rawValue: 1 << 10)
+    /// The sender has a root token. Like ``https``, this is not negotiated.
+    package static let rootToken: HelloFeatures = HelloFeatures(rawValue: 1 << 11)
 
     /// The features that every node of this build has.
     package static let own: HelloFeatures = [

@@ -95,6 +95,12 @@ extension HostPort {
     /// Whether this is `0.0.0.0` or `[::]`, which stand for all interfaces and cannot be connected to.
     package var isUnspecified: Bool { ["0.0.0.0", "0:0:0:0:0:0:0:0"].contains(canonical.host) }
 
+    /// Whether the host is `localhost` or a loopback address.
+    package var isLoopback: Bool {
+        let host: String = canonical.host
+        return isNumeric ? host.hasPrefix("127.") || host == "0:0:0:0:0:0:0:1" : host == "localhost"
+    }
+
     /// Whether the host is an IP address, not a name.
     package var isNumeric: Bool {
         let host = canonical.host

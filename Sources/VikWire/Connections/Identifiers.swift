@@ -86,6 +86,8 @@ package struct MemberIdentity: Sendable {
     package let address: HostPort?
     /// Where other members redirect clients.
     package let apiAddress: APIAddress
+    /// Whether `-root-token-file` held a token when the node started.
+    package var hasRootToken: Bool = false
 
     package init(id: MemberID, store: StoreID, nodeName: String, address: HostPort?, apiAddress: APIAddress) {
         self.id = id

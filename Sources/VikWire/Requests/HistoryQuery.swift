@@ -58,8 +58,8 @@ package struct HistoryQuery: Equatable, Sendable {
     /// The newest state to read. Nil stands for the current one, and for etcd's clients so does a later index.
     package var point: HistoryPoint?
     package var origin: Origin
-    /// Whether it may read only as far back as a watcher could, because its token lacks the right to history.
-    package var isRecentOnly: Bool = false
+    /// Earlier states count as gone, because its token lacks the right to history.
+    package var oldest: LogIndex = 0
     /// For a range whose pages the gateway collects in memory. Pins are few, so holding one limits such scans.
     package var pin: Pin?
 

@@ -20,6 +20,21 @@ package enum Right: Hashable, Sendable {
         }
     }
 
+    /// What both rights allow; nil if that is nothing.
+    fileprivate func intersection(_ other: Right) -> Right? {
+        if self == other || other == .admin { return self }
+        if self == .admin { return other }
+        guard let own = prefix, let others = other.prefix else { return nil }
+        let (shorter, longer) = own.count < others.count ? (own, others) : (others, own)
+        guard longer.starts(with: shorter) else { return nil }
+        return switch (self, other) {
+        case (.write, .write): .write(longer)
+        case (.write, _), (_, .write): nil
+        case (.history, .history): .history(longer)
+        default: .read(longer)
+        }
+    }
+
     fileprivate var level: Level {
         switch self {
         case .read, .write, .metrics, .admin: .tokens
@@ -85,6 +100,22 @@ package struct Rights: Equatable, Sendable {
     package var isWithinLimits: Bool {
         let prefixes = all.compactMap(\.prefix)
         return prefixes.count <= Self.maxPrefixes && prefixes.reduce(0) { $0 + $1.count } <= Self.maxPrefixBytes
+    }
+
+    /// Whether these rights allow everything that `others` do.
+    package func includes(_ others: Rights) -> Bool {
+        others.all.allSatisfy { right in all.contains { $0.intersection(right) == right } }
+    }
+
+    /// What both allow, as far as that is within the limits.
+    package func intersection(_ other: Rights) -> Rights {
+        if other.includes(self) { return self }
+        var common = Rights([])
+        for right in all.flatMap({ other.all.compactMap($0.intersection) }) where !common.includes(Rights([right])) {
+            let wider = Rights(common.all.filter { right.intersection($0) != $0 } + [right])
+            if wider.isWithinLimits { common = wider }
+        }
+        return common
     }
 
     private enum Kind: UInt8 {

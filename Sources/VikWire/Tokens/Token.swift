@@ -12,6 +12,8 @@ package struct Token: Equatable, Sendable {
     package var secrets: [SecretHashes]
     /// The last entry after which the token may have lost a right or a secret.
     package var changedAt: LogIndex
+    /// The last entry after which it may have gained a right. Below ``Level/safeDefaults`` that is ``changedAt``.
+    package var grantedAt: LogIndex
 
     package init(name: String, id: TokenID, rights: Rights, secret: SecretHashes) {
         self.name = name
@@ -19,6 +21,7 @@ package struct Token: Equatable, Sendable {
         self.rights = rights
         secrets = [secret]
         changedAt = id.createdAt
+        grantedAt = id.createdAt
     }
 
     package var isRotating: Bool { secrets.count > 1 }
@@ -36,6 +39,7 @@ package struct Token: Equatable, Sendable {
         buffer.writeMultipleIntegers(id.rawValue, changedAt.rawValue, UInt8(secrets.count))
         for secret in secrets { secret.write(into: &buffer) }
         rights.write(into: &buffer)
+        if grantedAt != changedAt { buffer.writeInteger(grantedAt.rawValue) }
         return Array(buffer.readableBytesView)
     }
 
@@ -46,8 +50,11 @@ package struct Token: Equatable, Sendable {
             let count: UInt8 = buffer.readInteger(),
             id.isStored, id.createdAt <= changedAt, changedAt <= WireLimits.maxIndex, 1...2 ~= count,
             let secrets = try? (0..<count).map({ _ in try SecretHashes(from: &buffer) }),
-            let rights = try? Rights(from: &buffer), buffer.readableBytes == 0
+            let rights = try? Rights(from: &buffer)
         else { return nil }
+        let earlier: LogIndex? = buffer.readInteger()
+        guard buffer.readableBytes == 0, earlier.map((id.createdAt..<changedAt).contains) != false else { return nil }
+        grantedAt = earlier ?? changedAt
         self.name = name
         self.id = id
         self.changedAt = changedAt

@@ -12,7 +12,7 @@ from pathlib import Path
 import control_plane
 from kubelet import DOMAIN, Kubelet
 from runtime import sh, wait_for
-from writer import Writer
+from writer import Writer, request
 
 HERE = Path(__file__).resolve().parent
 CHECKOUT = HERE.parents[2]
@@ -52,9 +52,9 @@ class Cluster:
             follow("HTTPS")
         follow("Start")
         self.token = run("admin token create ops -allow admin")
-        run("admin token mode enforce")
         self.writer = Writer(scheme, lambda: kubelet.routes, self.token)
         wait_for("the Service", lambda: len(kubelet.routes) == 3)
+        assert {request(scheme, route, "PUT", "/raw/key") for route in kubelet.routes} == {401}
 
     @property
     def pods(self):

@@ -35,8 +35,9 @@ class WebDriverError(Exception):
 class Browser:
     """A browser window that closes at the end of the `with` block."""
 
-    def __init__(self, port):
+    def __init__(self, port, *arguments):
         self.port = port
+        self.arguments = arguments
         self.session = ""
 
     def __enter__(self):
@@ -73,7 +74,7 @@ class Browser:
                     raise
                 time.sleep(0.1)
         arguments = ["--headless=new", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage",
-                     f"--user-data-dir={self.directory.name}/profile"]
+                     f"--user-data-dir={self.directory.name}/profile", *self.arguments]
         answer = self._request("POST", "/session", {"capabilities": {"alwaysMatch": {
             "goog:chromeOptions": {"args": arguments}, "goog:loggingPrefs": {"browser": "ALL"},
             "unhandledPromptBehavior": "ignore"}}})

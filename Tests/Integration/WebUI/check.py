@@ -33,7 +33,7 @@ import tokens
 import undo
 import values
 from browser import CONTROL, END, ENTER, NO_MODIFIER, TAB, Browser, WebDriverError
-from helpers import OVERLOAD_OR_ELECTION, expect, get, path, patiently, put
+from helpers import OVERLOAD_OR_ELECTION, eventually, expect, get, path, patiently, put
 from load import Load, entries
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__)))))
@@ -440,6 +440,8 @@ def main():
     # Treat SIGTERM like Ctrl-C; the cluster's handler would make it look like a failure.
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     with cluster, Browser(free_port()) as browser:
+        # The first steps need an open cluster.
+        eventually(partial(tokens.end_enforcement, cluster), True)
         cluster.wait_for_leader()
         page = Page(browser, options.base or f"http://127.0.0.1:{cluster.nodes[0].api}/ui")
         try:

@@ -47,6 +47,15 @@ def send(cluster, method, target, body=None, token=ROOT_TOKEN):
     return answer
 
 
+def end_enforcement(cluster):
+    """Returns whether the cluster was ready for that."""
+    try:
+        send(cluster, "PUT", "/auth/mode", {"mode": "off"})
+    except (OSError, ValueError):
+        return False
+    return True
+
+
 def create(cluster, name, *rights):
     return patiently(lambda: send(cluster, "POST", "/auth/tokens", {"name": name, "allow": rights}))["token"]
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Tests the page at /ui end to end, in headless Chromium, against three ./vikdb nodes.
+# Tests the page at /ui end to end, in headless Chromium, against three ./vikdb nodes. First checks who gets in.
 #
 #     Tests/Integration/WebUI/ui-check.sh                  writes screenshots to docs/images
 #     Tests/Integration/WebUI/ui-check.sh DIRECTORY        writes them to DIRECTORY; see --help for all options
@@ -18,4 +18,7 @@ for program in chromium chromedriver; do
 done
 # Without this SWIFT_BACKTRACE setting, a crashing node takes seconds to exit.
 export SWIFT_BACKTRACE=enable=no PYTHONDONTWRITEBYTECODE=1
+# These namespaces have no route out, and take all their processes with them.
+unshare --user --map-root-user --net --mount --pid --fork --kill-child --mount-proc \
+    python3 Tests/Integration/WebUI/exposure.py
 exec python3 Tests/Integration/WebUI/check.py "$@"

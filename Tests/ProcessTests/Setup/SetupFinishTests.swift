@@ -9,7 +9,6 @@ extension ProcessTests {
             let early = try setup.shell.run("vikdb setup finish prod -timeout 1s")
             #expect(early.exit == .code(4))
             #expect(early.errors.contains("node3: cannot connect"), "\(early.errors)")
-            #expect(early.errors.contains("open to any client"))
             #expect(try setup.shell.run("vikdb setup add prod 127.0.0.4").exit == .code(1))
 
             try setup.start("node3")
@@ -20,10 +19,12 @@ extension ProcessTests {
             #expect(anonymous.exit == .code(5), "\(anonymous.errors)")
         }
 
-        @Test func firstFinishNamesTheTokensAndKeysOfOthers() throws {
+        @Test func clusterIsClosedBeforeFinishWhichClosesItAgainIfItWasOpened() throws {
             let setup = try LoopbackSetup(hosts: "127.0.0.1")
             try setup.start("node1")
             let flags = "-endpoints https://127.0.0.1:\(setup.apiPort) -tls-ca-file prod/ca.pem -timeout 60s"
+            #expect(try setup.shell.run("vikdb token create early -allow admin \(flags)").exit == .code(5))
+            try setup.succeed("vikdb token mode off -token-file prod/root.token \(flags)")
             try setup.succeed("vikdb put key value \(flags); vikdb token create early -allow admin \(flags)")
             let run = try setup.finish()
             #expect(run.output.contains("has keys already"))

@@ -162,6 +162,8 @@ package struct Coverage: Sendable {
         case authorizedReads = "results and events checked against the tokens"
         case denials = "denials checked against the tokens"
         case forbiddenWatches = "watches ended by a revocation"
+        case resumedWatchesOfTokens = "resumed watches checked against a token's past rights"
+        case closedFoundings = "clusters founded with a root token"
         case forbiddenLeases = "requests for another token's lease"
     }
 

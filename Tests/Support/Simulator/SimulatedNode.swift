@@ -177,7 +177,8 @@ final class SimulatedProcess {
 
     init(
         number: Int, node: SimulatedNode, address: String, stores: StoreIdentity, recovered: RecoveredNode,
-        cluster: [String], bootstrapWithout: [String], joined: Configuration?, peers: [MemberID: String],
+        hasRootToken: Bool, cluster: [String], bootstrapWithout: [String], joined: Configuration?,
+        peers: [MemberID: String],
         options: NodeOptions, seed: UInt64, clock: @escaping () -> MonotonicInstant, wallClock: (() -> UnixTime)?
     ) {
         self.number = number
@@ -186,11 +187,13 @@ final class SimulatedProcess {
         firstPeers = peers
         log = recovered.log
         engine = recovered.engine
-        identity = MemberIdentity(
+        var member = MemberIdentity(
             id: node.member, store: stores.id, nodeName: node.nodeName, address: try! HostPort.parse(address),
             apiAddress: APIAddress("\(node.nodeName):8080"))
+        member.hasRootToken = hasRootToken
+        identity = member
         let identity = NodeIdentity(
-            identity, cluster: cluster, bootstrapWithout: bootstrapWithout, joined: joined)
+            member, cluster: cluster, bootstrapWithout: bootstrapWithout, joined: joined)
         var status = NodeStatus(isReplicated: true, nodeID: node.nodeName)
         status.memberID = node.member
         status.peerSecurity = .secret

@@ -46,7 +46,8 @@ extension Simulation {
             let isForgetful = profile.http != nil && node.position == 0
             let process = SimulatedProcess(
                 number: makeProcessNumber(), node: node, address: address(of: node, recovered), stores: stores,
-                recovered: recovered, cluster: node.isFounder ? node.listedFounders ?? cluster : [],
+                recovered: recovered, hasRootToken: node.position == 0 && profile.http?.hasRootToken == true,
+                cluster: node.isFounder ? node.listedFounders ?? cluster : [],
                 // Once the cluster exists, the operator removes the flag.
                 bootstrapWithout: oracle.committedIndex > 0
                     ? [] : profile.founders[node.position]?.without.map { nodes[$0].address } ?? [],

@@ -48,7 +48,12 @@ package struct TokenModel: Equatable {
         guard let parts = token?.split(separator: "."), let holder = tokens[String(parts[0])],
             holder.secrets.contains(TokenSecret(text: parts[1].utf8).hashes)
         else { return false }
-        return holder.rights.contains { right in
+        return grants(String(parts[0]), toWrite: isWrite, key)
+    }
+
+    /// Whether the token with this name has the right, whatever the mode.
+    package func grants(_ name: String, toWrite isWrite: Bool, _ key: String) -> Bool {
+        (tokens[name]?.rights ?? []).contains { right in
             switch right {
             case .admin: true
             case .metrics, .backup: false

@@ -59,7 +59,7 @@ import VikWire
     func enforcingNeedsAuthenticatedPeers(security: PeerSecurity, acceptsPlainPeers: Bool, status: Int) throws {
         try EmbeddedGateway.run { gateway in
             _ = gateway.service.registry.apply(
-                .create(name: "a", TokenSecret(text: "s".utf8).hashes, Rights([.admin])), at: 2)
+                .create(name: "a", TokenSecret(text: "s".utf8).hashes, Rights([.admin])), at: 2, level: .newest)
             gateway.service.status.peerSecurity = security
             gateway.service.status.acceptsPlainPeers = acceptsPlainPeers
             let answer = try gateway.client().request(
@@ -73,14 +73,15 @@ import VikWire
         try EmbeddedGateway.run { gateway in
             let service = gateway.service
             let client = try gateway.client()
-            _ = service.registry.apply(.create(name: "a", TokenSecret(text: "s".utf8).hashes, Rights([.admin])), at: 2)
+            _ = service.registry.apply(
+                .create(name: "a", TokenSecret(text: "s".utf8).hashes, Rights([.admin])), at: 2, level: .newest)
             service.status.peerSecurity = .secret
             service.dictated = .notApplied(.tokensChanged)
             service.hold()
             client.send(
                 "PUT /auth/mode HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer a.s\r\nContent-Length: 18\r\n\r\n"
                     + #"{"mode":"enforce"}"#)
-            _ = service.registry.apply(.delete(name: "a"), at: 3)
+            _ = service.registry.apply(.delete(name: "a"), at: 3, level: .newest)
             service.dictated = .served(.changes(nil), index: 3)
             service.release()
             #expect(client.response()?.status == 401)
@@ -93,16 +94,18 @@ import VikWire
             let service = gateway.service
             let client = try gateway.client()
             let hashes = TokenSecret(text: "s".utf8).hashes
-            _ = service.registry.apply(.create(name: "a", hashes, Rights([.admin])), at: 2)
+            _ = service.registry.apply(.create(name: "a", hashes, Rights([.admin])), at: 2, level: .newest)
             service.hold()
             client.send("GET /raw/k?consistency=stale HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer b.s\r\n\r\n")
-            _ = service.registry.apply(.setMode(.enforce), at: 3)
+            _ = service.registry.apply(.setMode(.enforce), at: 3, level: .newest)
             service.dictated = .served(.changes(nil), index: 4)
             service.release()
             service.hold()
             #expect(client.response() == nil && service.heldCount == 1)
 
-            if tokenExists { _ = service.registry.apply(.create(name: "b", hashes, Rights([.admin])), at: 4) }
+            if tokenExists {
+                _ = service.registry.apply(.create(name: "b", hashes, Rights([.admin])), at: 4, level: .newest)
+            }
             service.dictated = nil
             service.release()
             #expect(client.response()?.status == (tokenExists ? 404 : 401))
@@ -114,11 +117,11 @@ import VikWire
             let service = gateway.service
             let client = try gateway.client()
             let hashes = TokenSecret(text: "s".utf8).hashes
-            _ = service.registry.apply(.create(name: "a", hashes, Rights([.admin])), at: 2)
+            _ = service.registry.apply(.create(name: "a", hashes, Rights([.admin])), at: 2, level: .newest)
             service.dictated = .served(.changes(nil), index: 3)
             service.hold()
             client.send("GET /kv/watch HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer b.s\r\n\r\n")
-            _ = service.registry.apply(.setMode(.enforce), at: 3)
+            _ = service.registry.apply(.setMode(.enforce), at: 3, level: .newest)
             gateway.advance(by: .milliseconds(500))
             #expect(client.response() == nil)
             service.release()
@@ -297,8 +300,9 @@ import VikWire
 
     @Test func theRootTokenIsLoggedAtEachUseUntilItIsWithdrawn() throws {
         try TokenNode.run { node throws in
+            let earlier = node.log.count
             for _ in 0..<3 { #expect(try node.status("GET", "/auth/tokens", as: TokenNode.root) == 200) }
-            #expect(node.log.count { $0.contains("root token") } == 3)
+            #expect(node.log.dropFirst(earlier).count { $0.contains("root token") } == 3)
             node.rootToken.replace(with: nil)
             #expect(try node.status("GET", "/auth/tokens", as: TokenNode.root) == 401)
         }
@@ -359,7 +363,7 @@ import VikWire
             while let records = try backup.next() {
                 texts.append(String(decoding: records.readableBytesView, as: UTF8.self))
             }
-            #expect(backup.tokenCount == 2)
+            #expect(backup.tokens.count == 2)
             for name in try FileManager.default.contentsOfDirectory(atPath: node.directory + "/wal") {
                 let bytes = FileManager.default.contents(atPath: node.directory + "/wal/" + name) ?? Data()
                 texts.append(String(decoding: bytes.prefix(1 << 16), as: UTF8.self))

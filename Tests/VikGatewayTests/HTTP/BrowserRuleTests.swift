@@ -10,13 +10,10 @@ import VikGateway
         let source: RequestSource
         /// For each ``BrowserRules/Purpose``, in order.
         let objections: [BrowserRules.Objection?]
-        /// The same with `-allowed-hosts`.
-        let withAllowedHosts: [BrowserRules.Objection?]
 
         init(
             _ name: String, at hosts: [String] = ["localhost:8080"], origin: String? = nil,
-            isCrossOrigin: Bool = false, isForwarded: Bool = false, _ objections: [BrowserRules.Objection?],
-            withAllowedHosts: [BrowserRules.Objection?]? = nil
+            isCrossOrigin: Bool = false, isForwarded: Bool = false, _ objections: [BrowserRules.Objection?]
         ) {
             testDescription = name
             self.hosts = hosts
@@ -26,7 +23,6 @@ import VikGateway
             source.isForwarded = isForwarded
             self.source = source
             self.objections = objections
-            self.withAllowedHosts = withAllowedHosts ?? objections
         }
     }
 
@@ -42,12 +38,10 @@ import VikGateway
     static let table = [
         Row("a tool", at: knownHosts, [nil, nil, nil, nil]),
         Row(
-            "a tool at an unknown host", at: unknownHosts, [nil, nil, .unknownHost, .unknownHost],
-            withAllowedHosts: [.unknownHost, .unknownHost, .unknownHost, .unknownHost]),
+            "a tool at an unknown host", at: unknownHosts, [nil, nil, .unknownHost, .unknownHost]),
         Row("a proxy", at: knownHosts, isForwarded: true, [nil, nil, nil, .forwarded]),
         Row(
-            "a proxy at an unknown host", at: unknownHosts, isForwarded: true, [nil, nil, .unknownHost, .forwarded],
-            withAllowedHosts: [.unknownHost, .unknownHost, .unknownHost, .forwarded]),
+            "a proxy at an unknown host", at: unknownHosts, isForwarded: true, [nil, nil, .unknownHost, .forwarded]),
         Row("a page of this node", origin: "http://localhost:8080", [nil, nil, nil, nil]),
         Row("behind TLS", at: ["node1.example"], origin: "https://node1.example", [nil, nil, nil, nil]),
         Row("by address", at: ["10.0.0.5:8080"], origin: "http://10.0.0.5:8080", [nil, nil, nil, nil]),
@@ -63,29 +57,27 @@ import VikGateway
             [nil, .foreignPage, .adminPage, .adminPage]),
         Row(
             "a rebound name", at: ["evil.example:8080"], origin: "http://evil.example:8080",
-            [nil, .foreignPage, .unknownHost, .unknownHost],
-            withAllowedHosts: [.unknownHost, .unknownHost, .unknownHost, .unknownHost]),
+            [nil, .foreignPage, .unknownHost, .unknownHost]),
         Row(
             "an allowed origin", at: knownHosts, origin: "https://ui.example", isCrossOrigin: true,
             [nil, nil, .adminPage, .adminPage]),
         Row(
             "an allowed origin at an unknown host", at: unknownHosts, origin: "https://ui.example",
-            [nil, nil, .unknownHost, .unknownHost],
-            withAllowedHosts: [.unknownHost, .unknownHost, .unknownHost, .unknownHost]),
+            [nil, nil, .unknownHost, .unknownHost]),
         Row(
             "an allowed origin by another scheme", origin: "http://ui.example",
             [nil, .foreignPage, .adminPage, .adminPage]),
     ]
 
     @Test(arguments: table) func requestsAreRejectedByHostOriginProxyAndPurpose(_ row: Row) {
-        for (allowedHosts, expected) in [([], row.objections), (["kv.example"], row.withAllowedHosts)] {
+        for allowedHosts in [[], ["kv.example"]] {
             var rules = BrowserRules(allowedHosts: allowedHosts, allowedOrigins: ["https://ui.example"])
             rules.addHost(of: "node1.example:8080")
             for host in row.hosts {
                 let objections = BrowserRules.Purpose.allCases.map {
                     rules.objection(to: row.source, at: host, for: $0)
                 }
-                #expect(objections == expected, "at \(host), allowed hosts \(allowedHosts)")
+                #expect(objections == row.objections, "at \(host), allowed hosts \(allowedHosts)")
             }
         }
     }

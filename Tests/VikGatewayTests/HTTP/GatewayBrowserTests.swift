@@ -157,16 +157,24 @@ import VikTestSupport
         }
     }
 
-    /// Monitoring connects by IP address.
-    @Test func allowedHostsRejectOtherNamesButNotIPAddresses() async throws {
+    @Test(
+        arguments: [
+            ("evil.example", "Accept-Language: en", false, 403), ("evil.example", "accept-language:", false, 403),
+            ("kv.example:8080", "Accept-Language: en", false, 200),
+            ("10.1.2.3:8080", "Accept-Language: en", false, 200),
+            ("alias.example", "Accept: */*", false, 200), ("alias.example", "Accept-Language: en", true, 200),
+            ("alias.example", "Accept-Language: *\r\nSec-Fetch-Mode: cors", false, 200),
+        ])
+    func onlyABrowserOverPlainHTTPMustUseAKnownName(host: String, headers: String, isSecure: Bool, status: Int)
+        async throws
+    {
         var options = GatewayOptions()
         options.browserRules = BrowserRules(allowedHosts: ["kv.example"])
+        options.browserRules.usesHTTPS = isSecure
         try await GatewayHarness.run(options) { gateway in
             let client = gateway.client()
-            for (host, status) in [("kv.example:8080", 200), ("10.1.2.3:8080", 200), ("evil.example", 403)] {
-                client.send("GET /livez HTTP/1.1\r\nHost: \(host)\r\n\r\n")
-                #expect(client.response()?.status == status, "\(host)")
-            }
+            client.send("GET /kv/range HTTP/1.1\r\nHost: \(host)\r\n\(headers)\r\n\r\n")
+            #expect(client.response()?.status == status)
         }
     }
 }

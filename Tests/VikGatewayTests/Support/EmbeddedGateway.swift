@@ -34,8 +34,8 @@ final class EmbeddedGateway {
         try body(gateway)
     }
 
-    func client() throws -> EmbeddedClient {
-        let client = try EmbeddedClient(self)
+    func client(from address: String = "127.0.0.1") throws -> EmbeddedClient {
+        let client = try EmbeddedClient(self, from: address)
         clients.append(client)
         return client
     }
@@ -68,10 +68,10 @@ final class EmbeddedClient: HTTPTestClient, ChannelOutboundHandler {
     private var kernel: [UInt8] = []
     private var isOutputClosed = false
 
-    fileprivate init(_ gateway: EmbeddedGateway) throws {
+    fileprivate init(_ gateway: EmbeddedGateway, from host: String) throws {
         self.gateway = gateway
         channel = EmbeddedChannel(loop: gateway.eventLoop)
-        let address = try SocketAddress(ipAddress: "127.0.0.1", port: 40_000)
+        let address = try SocketAddress(ipAddress: host, port: 40_000)
         channel.remoteAddress = address
         try channel.pipeline.syncOperations.addHandler(self)
         try gateway.loop.accept(channel)

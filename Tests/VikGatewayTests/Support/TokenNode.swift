@@ -19,7 +19,8 @@ struct TokenNode {
     private let recorder: LineRecorder
 
     static func run(
-        mode: String = "enforce", limits: GatewayLimits = GatewayLimits(), _ body: (TokenNode) throws -> Void
+        mode: String = "enforce", limits: GatewayLimits = GatewayLimits(),
+        configure: (inout NodeSettings) -> Void = { _ in }, _ body: (TokenNode) throws -> Void
     ) throws {
         let recorder = LineRecorder()
         let rootToken = Rotating<Token?>(try TokenFile.rootToken(Array(root.utf8)))
@@ -29,8 +30,11 @@ struct TokenNode {
             settings.auditLog = directory + "/audit"
             settings.auditsWrites = true
             settings.rootToken = rootToken
+            configure(&settings)
         } _: { node in
-            let created = node.client().request("POST", "/auth/tokens", #"{"name":"admin","allow":["admin"]}"#)
+            let created = node.client().request(
+                "POST", "/auth/tokens", #"{"name":"admin","allow":["admin"]}"#,
+                headers: ["Authorization: Bearer " + root])
             let admin = try #require(created?.json["token"] as? String)
             let tokens = TokenNode(
                 node: node, admin: admin, directory: directory, rootToken: rootToken, recorder: recorder)

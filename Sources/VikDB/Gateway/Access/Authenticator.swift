@@ -73,6 +73,11 @@ final class Authenticator {
     /// False until the cluster's first token entry.
     var isInUse: Bool { tokens.version > 0 }
 
+    var isEnforcing: Bool {
+        refresh()
+        return policy.mode == .enforce
+    }
+
     /// Brings ``policy`` up to date. Identities from another generation may no longer hold.
     @discardableResult
     func refresh() -> Generation {

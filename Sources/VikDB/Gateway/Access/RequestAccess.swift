@@ -1,4 +1,5 @@
 import NIOCore
+import VikService
 import VikWire
 
 /// Decides what one request may do, and decides again whenever the tokens change while it runs (invariant 44). Most
@@ -147,7 +148,21 @@ final class RequestAccess {
     ///   its log passes through states in which a valid token does not exist yet.
     func confirm(isRepeatable: Bool = false) throws(HTTPFailure) -> Verdict {
         guard generation != authenticator.refresh() else { return .allowed }
-        return try check(step, nil, mayWait: isRepeatable && catchUps == 0)
+        let before: (TokenMode, LogIndex?) = (policy.mode, identity.token?.grantedAt)
+        let verdict: Verdict = try check(step, nil, mayWait: isRepeatable && catchUps == 0)
+        // The step was sealed for tokens that may have let it read further back.
+        if isRepeatable, case .query(.history, _, _, _) = step, before != (policy.mode, identity.token?.grantedAt) {
+            return .needsCatchUp
+        }
+        return verdict
+    }
+
+    /// The oldest state in which the request may see these keys (invariant 60). Check the request first.
+    func oldestState(of keys: KeyRange) -> LogIndex {
+        guard policy.mode == .enforce, let token = identity.token, !token.rights.historical.covers(keys) else {
+            return 0
+        }
+        return max(token.grantedAt, context.host.service.status.recentIndex)
     }
 
     private func refresh() {
@@ -194,7 +209,7 @@ final class RequestAccess {
         case .administer(let request, let forwards, _, let then):
             return .administer(request, forwards: forwards, stamp: stamp, then: then)
         case .query(.history(var query), let options, let isLarge, let then) where policy.mode == .enforce:
-            query.isRecentOnly = identity.token?.rights.historical.covers(query.keys) != true
+            query.oldest = oldestState(of: query.keys)
             return .query(.history(query), options, isLarge: isLarge, then: then)
         default: return step
         }

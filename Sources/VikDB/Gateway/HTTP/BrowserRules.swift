@@ -7,7 +7,8 @@ import VikWire
 /// therefore send read-only requests, but never operator requests.
 ///
 /// Once loaded, a page can also point its own host name at this node (DNS rebinding). The browser then treats both as
-/// one origin, but `Host` still contains that name. An IP address in `Host` cannot be rebound.
+/// one origin, but `Host` still contains that name. An IP address in `Host` cannot be rebound. Other clients may use
+/// any name, such as an alias or a Kubernetes Service.
 ///
 /// A proxy on this machine makes its clients look like callers on this machine.
 package struct BrowserRules: Equatable, Sendable {
@@ -33,15 +34,14 @@ package struct BrowserRules: Equatable, Sendable {
 
     /// Names of this node, as ``HostPort/canonical`` spells them.
     private var names: Set<String> = ["localhost"]
-    /// Whether all requests must name a known host, rather than only operator requests.
-    private let checksEveryHost: Bool
     private let allowedOrigins: Set<String>
+    /// Then a rebinding page gets no connection, because the certificate lacks its name.
+    package var usesHTTPS: Bool = false
 
     /// - Parameters:
     ///   - allowedHosts: `-allowed-hosts`, names without a port.
     ///   - allowedOrigins: `-allowed-origins`, as browsers spell them.
     package init(allowedHosts: [String] = [], allowedOrigins: [String] = []) {
-        checksEveryHost = !allowedHosts.isEmpty
         self.allowedOrigins = Set(allowedOrigins)
         for host in allowedHosts { addHost(of: host) }
     }
@@ -53,11 +53,16 @@ package struct BrowserRules: Equatable, Sendable {
 
     /// Returns the reason to reject a request, if any.
     ///
-    /// - Parameter host: the `Host` field; empty if there is none, as HTTP/1.0 allows.
-    package func objection(to source: RequestSource, at host: String, for purpose: Purpose) -> Objection? {
+    /// - Parameters:
+    ///   - host: the `Host` field; empty if there is none, as HTTP/1.0 allows.
+    ///   - needsToken: whether tokens are enforced. A rebinding page has none.
+    package func objection(
+        to source: RequestSource, at host: String, for purpose: Purpose, needsToken: @autoclosure () -> Bool = false
+    ) -> Objection? {
         let isForOperators = purpose == .admin || purpose == .localAdmin
         if purpose == .localAdmin, source.isForwarded { return .forwarded }
-        if isForOperators || checksEveryHost, !isKnown(host) { return .unknownHost }
+        let mayBeRebound: Bool = source.mayBePlainHTTPPage && !usesHTTPS && !needsToken()
+        if isForOperators || mayBeRebound, !isKnown(host) { return .unknownHost }
         guard purpose != .read, isFromOtherOrigin(source, at: host) else { return nil }
         if isForOperators { return .adminPage }
         return allowedOrigin(of: source) == nil ? .foreignPage : nil
@@ -97,6 +102,8 @@ package struct RequestSource: Equatable, Sendable {
     var hasReferer: Bool = false
     /// The request is a browser's navigation or a page's script. Over plain HTTP they may have no other telling header.
     var isNavigationOrScript = false
+    private var hasAcceptLanguage: Bool = false
+    private var hasFetchMode: Bool = false
     package var isForwarded = false
     /// The browser asks whether the page may send a request (a CORS preflight).
     package var isPreflight = false
@@ -105,6 +112,10 @@ package struct RequestSource: Equatable, Sendable {
 
     /// Whether a Basic challenge could open a dialog, after which the browser would send the token unasked.
     var mayShowDialog: Bool { isBrowser || hasReferer || isNavigationOrScript }
+
+    /// Browsers always send `Accept-Language`, and send `Sec-Fetch-Mode` only to HTTPS and to localhost. A page can
+    /// neither remove the first nor add the second. Node.js sends both.
+    var mayBePlainHTTPPage: Bool { hasAcceptLanguage && !hasFetchMode }
 
     /// Records a header field if it is relevant to the sender.
     mutating func note(_ name: Span<UInt8>, _ value: Span<UInt8>) {
@@ -121,6 +132,10 @@ package struct RequestSource: Equatable, Sendable {
             isBrowser = true
             // "none" is the address bar.
             if !value.isEqual(to: "same-origin"), !value.isEqual(to: "none") { isCrossOrigin = true }
+        case 14 where name.isEqualIgnoringCase("sec-fetch-mode"):
+            hasFetchMode = true
+        case 15 where name.isEqualIgnoringCase("accept-language"):
+            hasAcceptLanguage = true
         case 7 where name.isEqualIgnoringCase("referer"):
             hasReferer = true
         case 16 where name.isEqualIgnoringCase("x-requested-with"),

@@ -270,6 +270,8 @@ extension HTTPConnection: WatcherConnection {
         resume()
     }
 
+    func oldestState(of keys: KeyRange) -> LogIndex { current.request?.access?.oldestState(of: keys) ?? 0 }
+
     func accessFailure() -> HTTPFailure? {
         do throws(HTTPFailure) {
             try current.request?.confirmAccess()

@@ -29,6 +29,8 @@ final class HTTPConnection: ChannelDuplexHandler {
     @exclusivity(unchecked) var slot: Int?
     /// The connection is in the reserve, which is for probes and operators.
     private var isReserved = false
+    /// Nothing can make the node reject the client for being on another machine.
+    private var isAdmitted: Bool
     /// The client's identity in the audit log; nil if there is no audit log.
     var client: AuditRecord.Client?
 
@@ -57,6 +59,7 @@ final class HTTPConnection: ChannelDuplexHandler {
     init(loop: GatewayLoop, decoder: RequestDecoder) {
         self.loop = loop
         self.decoder = decoder
+        isAdmitted = !loop.options.mayBeLocal
         exchange = HTTPExchange(loop.timeouts, isReserved: false, at: loop.now)
     }
 
@@ -355,6 +358,7 @@ final class HTTPConnection: ChannelDuplexHandler {
                 RequestMethod(head.method), head.uri, in: current.dialect, fields, from: context?.channel.remoteAddress,
                 loop)
             current.request = request
+            if !isAdmitted { try admitClient() }
             let requestLimits = try request.requestLimits(fields, isReserved: isReserved, isLocal: isLocal)
             tokenID = request.tokenID
             perform(report(.accepted(requestLimits)))
@@ -368,6 +372,23 @@ final class HTTPConnection: ChannelDuplexHandler {
         } catch {
             answer(error)
         }
+    }
+
+    /// - Throws: a 403 if the node is local, and the client is on another machine.
+    private func admitClient() throws(HTTPFailure) {
+        // The mode can change while the connection is open.
+        guard !loop.authenticator.isEnforcing else { return }
+        let own: SocketAddress? = context?.channel.localAddress
+        let client: String? = context?.channel.remoteAddress?.ipAddress
+        guard isLocal || (client != nil && client == own?.ipAddress) || loop.service.status.hasRemoteMembers else {
+            let port: Int = own?.port ?? 0
+            let flag: String = loop.isAdmin ? "-admin-addr" : "-addr"
+            throw HTTPFailure(
+                .forbidden,
+                "this node serves only its own machine; to serve others too, start it with \(flag) 0.0.0.0:\(port), "
+                    + "or \(flag) [::]:\(port) for IPv6")
+        }
+        isAdmitted = true
     }
 
     /// Drops the reply to a check that the body, or a response, has overtaken.

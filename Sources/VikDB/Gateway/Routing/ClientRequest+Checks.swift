@@ -86,9 +86,10 @@ extension ClientRequest {
     private var ordinaryPurpose: BrowserRules.Purpose { method == .get || method == .head ? .read : .write }
 
     private func objection(to source: RequestSource, for purpose: BrowserRules.Purpose) -> HTTPFailure? {
-        context.host.browserRules.objection(to: source, at: context.origin.host, for: purpose).map {
-            HTTPFailure(.forbidden, $0.rawValue)
-        }
+        let host: any RequestHost = context.host
+        return host.browserRules
+            .objection(to: source, at: context.origin.host, for: purpose, needsToken: host.authenticator.isEnforcing)
+            .map { HTTPFailure(.forbidden, $0.rawValue) }
     }
 
     /// An admin token replaces the loopback rule, but not `-admin-addr`. No browser sends it unasked, so it needs no

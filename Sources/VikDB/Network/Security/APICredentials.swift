@@ -11,6 +11,8 @@ package struct APICredentials: Sendable {
     /// The validity periods, starting with the node's certificate.
     package let validities: [CertificateValidity]
 
+    package var requiresClientCertificates: Bool { clientAuthorities != nil }
+
     /// - Parameters:
     ///   - certificate: the node's certificate and any intermediates up to a CA that clients trust, in PEM.
     ///   - clientAuthority: the CAs trusted to sign client certificates; nil if clients need no certificate.

@@ -23,6 +23,11 @@ struct HistoryUpkeep {
     private(set) var floor: LogIndex = 0
     private let startedAt: UnixTime
     private var samples = IndexSamples()
+    /// See ``NodeStatus/recentIndex``.
+    private(set) var recentIndex: LogIndex = 0
+    private var recentSamples = IndexSamples()
+    /// What was applied when the last lookup of that index began, and whether it is still running.
+    private var recentLookup: (applied: LogIndex, isRunning: Bool) = (0, false)
 
     init(wallClock: (() -> UnixTime)?, steadyClock: @escaping () -> MonotonicInstant, replayedThrough: LogIndex) {
         self.wallClock = wallClock
@@ -42,6 +47,22 @@ struct HistoryUpkeep {
         let length = NodeDuration.seconds(Int(maxAge.wholeSeconds))
         let appliedThen = samples.note(applied, at: now, length: length)
         floor = max(floor, appliedThen)
+    }
+
+    /// Raises ``recentIndex`` to the index that was applied `length` ago. That is too low after a restart or an outage,
+    /// so the time labels are consulted too.
+    ///
+    /// - Returns: whether to look it up there, and pass the result to ``finishRecentLookup(_:)``.
+    mutating func ageRecentIndex(applied: LogIndex, length: NodeDuration, usesTokens: Bool, now: NodeInstant) -> Bool {
+        recentIndex = max(recentIndex, recentSamples.note(applied, at: now, length: length))
+        guard usesTokens, !recentLookup.isRunning, recentLookup.applied != applied else { return false }
+        recentLookup = (applied, true)
+        return true
+    }
+
+    mutating func finishRecentLookup(_ index: LogIndex) {
+        recentIndex = max(recentIndex, index)
+        recentLookup.isRunning = false
     }
 
     /// Whether to look up the extent now, because it may no longer match the engine's history. If so, the caller must

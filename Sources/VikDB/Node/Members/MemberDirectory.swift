@@ -10,9 +10,12 @@ final class MemberDirectory {
     private var levels: [MemberID: Level] = [:]
     /// The highest cluster level that any member has reported.
     private(set) var clusterLevel = Level.first
+    /// Whether this node or any member that it has met has a root token.
+    private(set) var hasRootToken: Bool
 
     init(_ own: MemberIdentity) {
         self.own = own
+        hasRootToken = own.hasRootToken
     }
 
     subscript(member: MemberID) -> Hello? { hellos[member] }
@@ -21,6 +24,7 @@ final class MemberDirectory {
     ///   known. Clients are redirected to the leader's address, and a shared one leads half of them to the wrong node.
     func record(_ hello: Hello, in configuration: Configuration?) -> String? {
         noteVersion(hello)
+        if hello.understands(.rootToken) { hasRootToken = true }
         let before = hellos.updateValue(hello, forKey: hello.member)
         guard before?.apiAddress != hello.apiAddress else { return nil }
         if hello.apiAddress == own.apiAddress.authority { return own.nodeName }

@@ -160,7 +160,7 @@ final class QueryRunner: Sendable {
     {
         // A page is bulk work, which must not occupy one of the few threads that serve reads from memory.
         if view.state.access == .withoutWaiting, query.isPaged { throw .wouldWait }
-        var floor: LogIndex = query.isRecentOnly ? lanes.log.base.index : 0
+        var floor: LogIndex = query.oldest
         if query.origin == .etcd { floor = max(floor, lanes.engine.stateMachine.cutoffs.compacted) }
         return switch try lanes.engine.execute(query, in: view, floor: floor, isStale: isStale) {
         case .found(let result, let index): .served(result, index: index)

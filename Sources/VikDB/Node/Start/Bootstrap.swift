@@ -176,9 +176,9 @@ package struct Bootstrap {
             members.append(
                 Member(id: founder.id, store: answer.store, address: founder.address, nodeName: answer.nodeName))
         }
-        // A founder that has not responded may run an older build.
+        // A founder that has not responded may run the previous release.
         let levels = founders.lazy.filter { $0.id != own.id }.map {
-            answers[$0.id].map { Level(ofVersion: $0.maxVersion) } ?? .first
+            answers[$0.id].map { Level(ofVersion: $0.maxVersion) } ?? .backupReports
         }
         return Configuration(
             clusterID: clusterID, members: members,

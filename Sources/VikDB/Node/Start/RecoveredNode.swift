@@ -12,6 +12,8 @@ package struct RecoveredNode {
     let fileSystem: any FileSystem
     let directories: [String]
     let checkRecord: CheckRecord?
+    /// Whether the log goes back to the founding of the cluster, and no entry that the tables hold writes a key.
+    let startedUnused: Bool
 
     /// Opens `logDirectory` and `tableDirectory`.
     ///
@@ -60,7 +62,20 @@ package struct RecoveredNode {
         }
         return RecoveredNode(
             log: log, engine: engine, state: state, fileSystem: fileSystem,
-            directories: [logDirectory, tableDirectory], checkRecord: CheckRecord.read(in: logDirectory, fileSystem))
+            directories: [logDirectory, tableDirectory], checkRecord: CheckRecord.read(in: logDirectory, fileSystem),
+            startedUnused: state.baseIndex == 0 && !hasWrites(log, through: flushed.index))
+    }
+
+    /// Also true if the log cannot be read.
+    private static func hasWrites(_ log: LogStore, through end: LogIndex) -> Bool {
+        var next: LogIndex = 1
+        while next <= end {
+            let entries: [Entry] = (try? log.read(from: next, through: end, maxBytes: 4 << 10)) ?? []
+            guard let last = entries.last, !entries.contains(where: { $0.kind == .command || $0.kind == .transaction })
+            else { return true }
+            next = last.index + 1
+        }
+        return false
     }
 
     /// The log and the engine ignore each other's files. A store with swapped directories would therefore look new, and

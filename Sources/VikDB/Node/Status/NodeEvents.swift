@@ -339,6 +339,10 @@ final class NodeEvents {
             ])
     }
 
+    func enforcesTokens() {
+        logger.notice("the new cluster enforces access tokens, because it has a root token")
+    }
+
     func mergesOnRequest() {
         logger.notice("merging all tables on request")
     }

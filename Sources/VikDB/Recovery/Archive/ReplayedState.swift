@@ -80,6 +80,15 @@ package final class ReplayedState {
         last = LogPlace(term: newest.term, index: newest.index)
     }
 
+    package var tokens: TokenTable { engine.stateMachine.tokens.current }
+
+    /// Applies these commands as further entries. The state is then none that the cluster ever had.
+    package func apply(_ commands: [TokenCommand]) throws(ArchiveError) {
+        for command in commands {
+            try apply([Entry(index: last.index + 1, term: last.term, kind: .token, payload: command.encoded())])
+        }
+    }
+
     /// What `GET /cluster/state-hash` returns at this index.
     package func stateHash() throws(ArchiveError) -> UInt64 {
         do throws(StorageError) {

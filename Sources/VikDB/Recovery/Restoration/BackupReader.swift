@@ -43,6 +43,8 @@ package struct BackupReader: ~Copyable {
     private var isOver = false
     /// The cluster's time when the backup was taken. The clock record precedes all user keys.
     private var time = ClusterTime.start
+    private var tokenPolicy = TokenPolicy()
+    private var tokenList: [Token] = []
 
     /// - Throws: ``BackupError``, as do all methods.
     package init(_ source: @escaping Source) throws(BackupError) {
@@ -78,7 +80,8 @@ package struct BackupReader: ~Copyable {
 
     /// The number of user keys read so far.
     package private(set) var keyCount: UInt64 = 0
-    package var tokenCount: Int { records.tokenCount }
+    /// The access tokens, which precede all user keys.
+    package var tokens: TokenTable { TokenTable(tokenPolicy, tokenList) }
     /// The number of bytes read from the file so far.
     package var bytesRead: UInt64 { offset }
 
@@ -160,8 +163,11 @@ package struct BackupReader: ~Copyable {
             Result { () throws(SnapshotError) in
                 try records.forEach(in: bytes) { key, value in
                     guard key[0] == KeySpace.user.rawValue else {
-                        if ClusterRecord(key: InternalKey.userKey(key)) == .clock {
-                            time = ClusterClock(value)?.time ?? .start
+                        switch ClusterRecord(key: InternalKey.userKey(key)) {
+                        case .clock: time = ClusterClock(value)?.time ?? .start
+                        case .tokenPolicy: tokenPolicy = TokenPolicy(value) ?? tokenPolicy
+                        case .token(let name): if let token = Token(name: name, value) { tokenList.append(token) }
+                        default: break
                         }
                         return
                     }

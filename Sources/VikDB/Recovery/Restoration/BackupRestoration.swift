@@ -25,7 +25,7 @@ package struct BackupRestoration {
     /// What was restored.
     package struct Outcome: Equatable, Sendable {
         package var keys: UInt64
-        package var tokens = 0
+        package var tokens: [String] = []
         /// The cluster's id, and the index that its log follows.
         package var clusterID: ClusterID
         package var index: LogIndex
@@ -92,7 +92,8 @@ package struct BackupRestoration {
                 try fill(store, configuration, after: index, pass: number + 1, opening: open)
             }
             for store in stores { try store.finish() }
-            return Outcome(keys: backup.keyCount, tokens: backup.tokenCount, clusterID: clusterID, index: index)
+            return Outcome(
+                keys: backup.keyCount, tokens: backup.tokens.all.map(\.name), clusterID: clusterID, index: index)
         } catch {
             throw .storage(error)
         }

@@ -117,8 +117,13 @@ struct ClusterCompletion {
         if inventory.isSecured, !tokens.isEmpty { return try await checkAccess(db) }
         try update { $0.isSecured = false }
         let admin = try await createAdminToken(db)
+        guard try await db.tokenMode() != .enforce else {
+            try update { $0.isSecured = true }
+            return try StandardOutput.write(line: "Created the admin token.")
+        }
+        // The cluster was restored, or founded by an earlier release.
         try await db.setTokenMode(.enforce)
-        // Only now is it too late for anybody else to add one. Tokens and keys may also come from a restored backup.
+        // Only now is it too late for anybody else to add one.
         for token in try await db.tokens() where token.name != admin {
             warnings.append(
                 "the access token \(token.name) (\(token.rights.joined(separator: ", "))) exists already, and any "

@@ -40,9 +40,7 @@ enum HostList {
     }
 
     static func isLoopback(_ host: String) -> Bool {
-        guard let canonical = try? HostPort(host: host, port: 1).canonical.host else { return false }
-        if isAddress(host) { return canonical.hasPrefix("127.") || canonical == "0:0:0:0:0:0:0:1" }
-        return canonical == "localhost"
+        (try? HostPort(host: host, port: 1))?.isLoopback ?? false
     }
 
     /// People copy IPv6 addresses from URLs.

@@ -88,8 +88,6 @@ struct SetupCreateCommand: Subcommand {
 
                 \(instructions.installCommands(for: inventory.nodes))
                 \(instructions.finishCommand)
-
-                \(SetupInstructions.openClusterNotice)
                 """)
             if let warning = instructions.sizeWarning { StandardError.warn("setup create", warning) }
         }
@@ -157,7 +155,6 @@ struct SetupAddCommand: Subcommand {
                 Then add \(node.endpoint) to your clients, the archiver and Prometheus. Install the other
                 nodes' bundles again too, so that they can find the new members after losing a disk.
                 """)
-            if !inventory.isSecured { print(SetupInstructions.openClusterNotice) }
             if inventory.wanted.count > 1, let warning = instructions.sizeWarning {
                 StandardError.warn("setup add", warning)
             }
@@ -221,7 +218,6 @@ struct SetupRenewCommand: Subcommand {
 
                 \(instructions.installCommands(for: inventory.wanted))
                 """)
-            if !inventory.isSecured { print("\n" + SetupInstructions.openClusterNotice) }
             // The longest validity is a second short of whole days.
             if end < wantedEnd - 1 {
                 StandardError.warn(

@@ -20,12 +20,12 @@ struct ClientCertificateFlags: ParsableArguments {
     }
 }
 
-/// `vikdb setup finish`: waits for the cluster, makes the planned changes, and enforces access tokens.
+/// `vikdb setup finish`: waits for the cluster, makes the planned changes, and creates the admin token.
 struct SetupFinishCommand: Subcommand {
     static let configuration = CommandConfiguration(
-        commandName: "finish", abstract: "Waits for all nodes and links, and enforces access tokens.",
+        commandName: "finish", abstract: "Waits for all nodes and links, and creates the admin token.",
         discussion: """
-            The first time, it creates an admin token and enforces access tokens. After vikdb setup add, it adds the \
+            The first time, it creates an admin token. After vikdb setup add, it adds the \
             new node and removes the one that it replaces. After vikdb recover, it adds the lost nodes again, once \
             they are running with empty disks. It makes no other changes to the members.
 
@@ -96,7 +96,6 @@ struct SetupFinishCommand: Subcommand {
     private func timedOut(_ obstacles: [String], _ inventory: Inventory) -> CommandFailure {
         StandardError.warn(Self.name, "the cluster is not ready after \(FlagValues.text(ofTime: timeout)):")
         for obstacle in obstacles { StandardError.write(line: "  " + LogText.escaped(obstacle)) }
-        let consequence = inventory.isSecured ? "" : ". Until it succeeds, the cluster is open to any client"
-        return CommandFailure("correct that, and run this command again" + consequence, status: SetupStatus.unfinished)
+        return CommandFailure("correct that, and run this command again", status: SetupStatus.unfinished)
     }
 }

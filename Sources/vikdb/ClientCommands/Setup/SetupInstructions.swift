@@ -5,8 +5,6 @@ struct SetupInstructions {
     let directory: SetupDirectory
     let inventory: Inventory
 
-    static let openClusterNotice: String = "Until vikdb setup finish has run, the cluster is open to any client."
-
     var nodeTable: String {
         var table = TextTable(["NODE", "API", "REPLICATION", "HOSTS"])
         for node in inventory.wanted {

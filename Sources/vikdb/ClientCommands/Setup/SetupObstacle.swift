@@ -41,7 +41,7 @@ package enum SetupObstacle: Equatable {
         case .unrelatedCluster(let members):
             return
                 "the cluster of \(members.joined(separator: ", ")) is neither the one in \(inventoryFile), nor was it "
-                + "recovered from that. If it was founded again on empty disks, it is open to any client. Stop those "
+                + "recovered from that. It may have been founded again on empty disks. Stop those "
                 + "nodes now, and see \"Two clusters\" in docs/disaster-recovery.md"
         case .cannotFound(let names):
             return

@@ -112,9 +112,9 @@ struct PointFlags: ParsableArguments {
 
     /// Rebuilds that state if `path` is an archive.
     ///
-    /// - Returns: nil for a file; otherwise also the highest index in the archive.
+    /// - Returns: nil for a file; otherwise also its reader, and the highest index in the archive.
     func state(in path: String, for command: String) throws(CommandFailure) -> (
-        state: ReplayedState, lastIndex: LogIndex
+        state: ReplayedState, reader: ArchiveReader, lastIndex: LogIndex
     )? {
         guard ArchiveLocation.isArchive(path) else {
             guard point == nil, origin.prefix == nil else {
@@ -126,7 +126,8 @@ struct PointFlags: ParsableArguments {
         let catalogs = try location.catalogs()
         var reader = location.reader(of: try origin.onlyMatch(in: catalogs), for: command)
         do throws(ArchiveError) {
-            return (try reader.state(at: point), catalogs.map(\.lastIndex).max() ?? 0)
+            let state: ReplayedState = try reader.state(at: point)
+            return (state, reader, catalogs.map(\.lastIndex).max() ?? 0)
         } catch {
             throw CommandFailure("\(error)")
         }

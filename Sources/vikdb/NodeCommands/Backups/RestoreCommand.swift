@@ -22,7 +22,8 @@ struct RestoreCommand: Subcommand {
             exist. The backup is verified before anything is written, and an interrupted restore can be run again.
 
             An archive is first replayed in TMPDIR (default: /var/tmp), which needs room for twice the data. If a file \
-            is missing or damaged, the command restores nothing, and names the last state that it could reach.
+            is missing or damaged, the command restores nothing, and names the last state that it could reach. \
+            Access tokens keep only the secrets and rights that they still have at the end of the archive.
             """)
 
     @Argument(
@@ -72,6 +73,9 @@ struct RestoreCommand: Subcommand {
             let replayed = try point.state(in: file, for: "restore")
             let state = replayed?.state
             let lastIndex = replayed?.lastIndex ?? 0
+            let version: String = state.map { " as of version \($0.last.index)" } ?? ""
+            var revocations: LaterRevocations?
+            if let replayed { revocations = try revokeTokens(in: replayed.state, asIn: replayed.reader) }
             var system = SystemRandomNumberGenerator()
             do throws(BackupError) {
                 let outcome = try restoration.run(
@@ -82,20 +86,35 @@ struct RestoreCommand: Subcommand {
                     return try BackupReader(file: file)
                 }
                 StandardError.clearProgress()
-                let version = state.map { " as of version \($0.last.index)" } ?? ""
                 print(
                     "restored \(outcome.keys) keys\(version); the new cluster \(outcome.clusterID) "
                         + "continues after index \(outcome.index)")
                 for place in places where cluster != nil {
                     print(LogText.escaped("\(place.address) gets \(place.logDirectory) and \(place.tableDirectory)"))
                 }
-                if outcome.tokens > 0 {
+                if let revocations {
+                    for line in revocations.lines { print(line) }
+                } else if !outcome.tokens.isEmpty {
                     print(
-                        "restored \(outcome.tokens) tokens as they were then; revoke again any that were revoked since")
+                        "restored \(outcome.tokens.count) tokens as they were then; revoke again any that were revoked "
+                            + "since: " + outcome.tokens.joined(separator: ", "))
                 }
             } catch {
                 throw CommandFailure("\(error)")
             }
+        }
+    }
+
+    /// Repeats in `state` what was revoked later.
+    private func revokeTokens(in state: ReplayedState, asIn reader: ArchiveReader) throws(CommandFailure)
+        -> LaterRevocations
+    {
+        do throws(ArchiveError) {
+            let revocations = LaterRevocations(of: state.tokens, in: try reader.newestTokens(after: state))
+            try state.apply(revocations.commands)
+            return revocations
+        } catch {
+            throw CommandFailure("\(error)")
         }
     }
 
@@ -109,11 +128,27 @@ struct RestoreCommand: Subcommand {
 
     private func place(number: Int, address: String) -> BackupRestoration.Place {
         func directory(_ pattern: String) -> String {
-            pattern.split(separator: "%", omittingEmptySubsequences: false).joined(separator: "\(number)")
+            pattern.replacingASCII("%", with: "\(number)")
         }
         return BackupRestoration.Place(
             logDirectory: directory(directories.walPath), tableDirectory: directory(directories.sstableDir),
             address: address)
+    }
+}
+
+extension LaterRevocations {
+    fileprivate var lines: [String] {
+        let changes: [String] = commands.map { command in
+            switch command {
+            case .delete(let name): "dropped the token \(name), which was deleted or rotated later"
+            case .update(let name, let rights): "reduced the token \(name) to the rights that it has kept: \(rights)"
+            case .setMode: "access tokens are enforced, as they were later"
+            default: "dropped a secret of the token \(command.name ?? ""), which was withdrawn later"
+            }
+        }
+        let advice: String =
+            "no admin token is left: start a node with -root-token-file, and create one with that token"
+        return changes + (locksOutAdmins ? [advice] : [])
     }
 }
 

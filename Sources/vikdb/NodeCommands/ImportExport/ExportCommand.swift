@@ -39,7 +39,7 @@ struct ExportCommand: Subcommand {
             try StandardOutput.requireOpen()
             let prefix = Array(try keyEncoding.bytes(of: prefix ?? ""))
             let open: () throws(BackupError) -> BackupReader
-            if let (state, _) = try point.state(in: file, for: "export") {
+            if let state = try point.state(in: file, for: "export")?.state {
                 StandardError.clearProgress()
                 open = state.backupReader
             } else {

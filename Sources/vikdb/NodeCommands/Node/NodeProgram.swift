@@ -198,11 +198,11 @@ enum NodeProgram {
             logger.notice(
                 "Cluster mode enabled", metadata: ["node_id": "\(member.nodeName)", "replication": "\(address)"])
         }
-        logger.notice(
-            "API listening",
-            metadata: ["addr": "\(flags.main.addr)", "port": "\(node.api.port ?? flags.main.addr.port)"])
+        let port: Int = node.api.port ?? flags.main.addr.port
+        var fields: Logger.Metadata = ["addr": "\(flags.main.addr)", "port": "\(port)"]
+        if node.isLocal { fields["serves"] = "this machine only; for others too, use -addr 0.0.0.0:\(port)" }
+        logger.notice("API listening", metadata: fields)
     }
-
 }
 
 extension StartError {

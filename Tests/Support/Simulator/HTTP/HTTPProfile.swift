@@ -24,6 +24,8 @@ struct HTTPProfile: Sendable {
     var outrunsExpiry = false
     /// Whether the clients are those of ``TokenWorkload``.
     var usesTokens = false
+    /// Whether the first node announces a root token when the cluster is founded.
+    var hasRootToken = false
 }
 
 extension NodeOptions {
@@ -99,6 +101,7 @@ extension SimulationProfile {
         }
         if seed % 5 == 0 {
             http.usesTokens = true
+            http.hasRootToken = seed % 10 == 0
             http.firstLevel = .newest
         }
         if let clients {

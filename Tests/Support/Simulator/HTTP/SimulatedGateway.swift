@@ -3,6 +3,7 @@ import NIOCore
 import NIOEmbedded
 import Synchronization
 import VikGateway
+import VikNetwork
 import VikNode
 import VikService
 import VikStorage
@@ -46,6 +47,7 @@ final class SimulatedGateway {
             eventLoop: eventLoop, service: service, options: options,
             redirect: LeaderRedirect(ownAddress: APIAddress("\(process.node.nodeName):8080")),
             budget: ConnectionBudget(maxConnections: options.maxConnections), auditLog: nil,
+            rootToken: Rotating(try! TokenFile.rootToken(Array(TokenWorkload.root.utf8))),
             logger: Logger(label: process.node.nodeName) { _ in SwiftLogNoOpLogHandler() })
         lastRun = simulation.now
     }

@@ -11,6 +11,8 @@ final class TokenWorkload {
         let prefix: String
         let connection: SimulatedConnection
         var isOpen = false
+        /// The position that it resumes from, and the last entry that was acknowledged before.
+        var resumption: (position: LogIndex, floor: LogIndex)?
 
         init(_ token: String?, _ prefix: String, _ connection: SimulatedConnection) {
             self.token = token
@@ -19,6 +21,7 @@ final class TokenWorkload {
         }
     }
 
+    static let root = "root.0123456789abcdefghijklmnopqrstuvwxyz"
     private static let names = ["red", "green"]
     private static let prefixes = ["a/", "b/"]
 
@@ -34,12 +37,18 @@ final class TokenWorkload {
 
     init?(_ workload: HTTPWorkload) {
         self.workload = workload
+        let isClosed = workload.model.newest.access.mode == .enforce
+        if isClosed != workload.profile.hasRootToken {
+            workload.simulation.fail("the cluster starts in the wrong mode")
+        }
+        if isClosed { workload.simulation.coverage[.closedFoundings] += 1 }
         var admin: String?
         // The network may lose a forwarded request or its reply, and then the name may be taken.
         for attempt in 0..<5 where admin == nil {
             var create = HTTPCall("POST", "/auth/tokens", #"{"name":"admin\#(attempt)","allow":["admin"]}"#)
             create.mayBreak = false
-            admin = workload.callNow(create, at: workload.anyNode())?.string("token")
+            admin = workload.callNow(create.withToken(isClosed ? Self.root : nil), at: workload.anyNode())?.string(
+                "token")
         }
         guard let admin else { return nil }
         self.admin = admin
@@ -154,7 +163,13 @@ final class TokenWorkload {
             let prefix = Self.prefixes.randomElement(using: &simulation.random)! + workload.pick("", "", "quiet")
             let current = Watch(anyToken(), prefix, connection)
             watches[number] = current
-            let call = HTTPCall("GET", "/kv/watch?prefix=\(prefix)" + workload.pick("", "&initial=true"))
+            var start = workload.pick("", "&initial=true")
+            if workload.chance(40) {
+                let position = workload.acknowledged.rewound(by: Int(workload.draw(0...40)))
+                current.resumption = (position, workload.acknowledged)
+                start = "&since=\(position)"
+            }
+            let call = HTTPCall("GET", "/kv/watch?prefix=\(prefix)" + start)
             var parser = ResponseParser()
             var rest = [UInt8]()
             connection.send(call.withToken(current.token).encoded(for: node), isStream: true, .init()) {
@@ -179,6 +194,15 @@ final class TokenWorkload {
         if line.string("code") == "forbidden" { simulation.coverage[.forbiddenWatches] += 1 }
         guard line.string("type") != "end", let index = line.index("id") else { return }
         checkRead(of: watch.prefix, at: index, watch.token)
+        guard line.string("type") == "created", let (position, floor) = watch.resumption,
+            workload.model.access(since: floor).allSatisfy({ $0.mode == .enforce })
+        else { return }
+        // Invariant 60. The secret may be newer than the position.
+        simulation.coverage[.resumedWatchesOfTokens] += 1
+        let name = String(watch.token?.prefix { $0 != "." } ?? "")
+        if workload.model.access(since: position).first?.grants(name, toWrite: false, watch.prefix) != true {
+            simulation.fail("\(name) watches \(watch.prefix) from entry \(position), before it had that right")
+        }
     }
 
     /// A result may be shown only by tokens that are at least as new as it is.

@@ -24,7 +24,7 @@ struct EtcdWatchHandler: RequestHandler {
             return .respond(response)
         }
         // The stream begins even if no watch is left, since clients expect each message in a chunk of its own.
-        options.cancel(compactedBefore: context.host.service.cutoffs.compacted)
+        options.cancel { _ in context.host.service.cutoffs.compacted }
         var request = WatchRequest()
         request.filter = WatchFilter(options.watches.map(\.range))
         request.dialect = EtcdWatchStream(options, needsMajority: context.requiresLeader)

@@ -69,11 +69,14 @@ struct EtcdWatchOptions: Equatable, Sendable {
         return true
     }
 
-    /// Cancels the watches that start before `revision`.
-    mutating func cancel(compactedBefore revision: LogIndex) {
-        func isCompacted(_ watch: Watch) -> Bool { watch.startRevision > 0 && watch.startRevision < revision }
-        replies += watches.filter(isCompacted).map { .compacted(id: $0.id, revision: revision) }
-        watches.removeAll(where: isCompacted)
+    /// Cancels each watch that starts before the first revision that is available for its keys.
+    mutating func cancel(compactedBefore revision: (KeyRange) -> LogIndex) {
+        let compacted: [(id: Int64, revision: LogIndex)] = watches.compactMap { watch in
+            let first: LogIndex = revision(watch.range)
+            return watch.startRevision > 0 && watch.startRevision < first ? (watch.id, first) : nil
+        }
+        replies += compacted.map { .compacted(id: $0.id, revision: $0.revision) }
+        watches.removeAll { watch in compacted.contains { $0.id == watch.id } }
     }
 
     /// Fixes the start of the watches that have none.

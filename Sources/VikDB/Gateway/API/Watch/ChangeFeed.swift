@@ -257,7 +257,9 @@ final class ChangeFeed {
             subscription.hasStarted = true
             subscription.watcher.update(node)
             perform(
-                subscription.watcher.start(at: position, inCluster: service.status.clusterFingerprint),
+                subscription.watcher.start(
+                    at: position, inCluster: service.status.clusterFingerprint,
+                    oldest: subscription.connection.oldestState),
                 for: subscription)
         case .page(let subscription, let page, let index):
             listings.endRead()

@@ -60,6 +60,8 @@ protocol WatcherConnection: AnyObject {
     func markAsLongPoll()
     /// Why the client may no longer see what it watches; nil if it may.
     func accessFailure() -> HTTPFailure?
+    /// The oldest state in which the client may see these keys.
+    func oldestState(of keys: KeyRange) -> LogIndex
     /// Whether the client has stopped waiting.
     var hasLeftBeforeStart: Bool { get }
 }

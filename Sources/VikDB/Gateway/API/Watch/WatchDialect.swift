@@ -13,8 +13,10 @@ protocol WatchDialect: Sendable {
     var wantsPrevious: Bool { get }
     var rangesWithPrevious: [KeyRange] { get }
 
-    /// - Parameter current: the node's position in the log.
-    mutating func start(at current: LogIndex, on node: ServingNode) -> WatchPart
+    /// - Parameters:
+    ///   - current: the node's position in the log.
+    ///   - oldest: the oldest state in which the client may see some keys.
+    mutating func start(at current: LogIndex, on node: ServingNode, oldest: (KeyRange) -> LogIndex) -> WatchPart
 
     /// Renders the changes at the positions `matches` of the writer's window, until the part is full.
     ///

@@ -89,13 +89,19 @@ package struct Watcher {
         if isBetweenLines { self.node = node }
     }
 
-    /// - Parameter position: the result of ``Need/start(_:)``; nil if the node does not have the position.
-    package mutating func start(at position: LogIndex?, inCluster cluster: UInt64) -> Action {
-        if let position, let part = request.dialect?.start(at: position, on: node) { return send(part) }
+    /// - Parameters:
+    ///   - position: the result of ``Need/start(_:)``; nil if the node does not have the position.
+    ///   - oldest: the oldest state in which the client may see some keys.
+    package mutating func start(
+        at position: LogIndex?, inCluster cluster: UInt64, oldest: (KeyRange) -> LogIndex = { _ in 0 }
+    ) -> Action {
+        if let position, let part = request.dialect?.start(at: position, on: node, oldest: oldest) { return send(part) }
         self.cluster = cluster
         // A position in another cluster's log means nothing here.
         let isSameCluster = request.cluster == nil || request.cluster == cluster
-        let position = isSameCluster ? position : nil
+        // A hint shows no change.
+        let isTooOld: Bool = !request.isHint && request.filter.ranges.contains { request.since ?? .max < oldest($0) }
+        let position = isSameCluster && !isTooOld ? position : nil
         if request.wantsState, position == nil || (request.since ?? 0) == 0 {
             phase = .listing(nil)
             return .none

@@ -25,7 +25,6 @@ package struct SnapshotRecords {
     package private(set) var count: UInt64 = 0
     /// The payload of the cluster's configuration, once its record has been read.
     package private(set) var configuration: [UInt8]?
-    package private(set) var tokenCount = 0
     private var lastStem: [UInt8] = []
 
     package init(of index: LogIndex) {
@@ -60,7 +59,6 @@ package struct SnapshotRecords {
             offset += valueLength
             let kind = try check(key, value)
             if kind == .configuration { configuration = Array(value) }
-            if kind == .token { tokenCount += 1 }
             try body(key, value)
             count += 1
         }

@@ -86,6 +86,15 @@ package struct HistoryTimeline {
         return number == numbers.upperBound ? nil : try label(number)
     }
 
+    /// An entry that was logged more than `age` before the last label; 0 if none is known. The reader's clock plays no
+    /// part, so it may be wrong.
+    package mutating func index(olderThanLastLabelBy age: Duration) throws(StorageError) -> LogIndex {
+        guard let last = try lastLabel() else { return 0 }
+        // Labels are rounded down to a second.
+        let number: UInt64 = try firstNumber(in: numbers) { $0.time.adding(age + .seconds(1)) >= last.time }
+        return number == numbers.lowerBound ? 0 : try label(number - 1).index
+    }
+
     /// The same as ``label(of:)``, unless that label is from before a restore. Nothing is known about the time between
     /// a backup and its restore.
     mutating func labelSinceRestore(of index: LogIndex) throws(StorageError) -> TimeLabel? {

@@ -11,7 +11,7 @@ extension StateMachine {
             // History still shows the name as the author of earlier versions.
             evaluation.set(.deletedToken(token.id), Array(name.utf8))
         }
-        let outcome = tokens.apply(command, at: evaluation.index)
+        let outcome = tokens.apply(command, at: evaluation.index, level: evaluation.level)
         if outcome == .done, let name = command.name { evaluation.set(.token(name), tokens.token(named: name)?.bytes) }
         evaluation.set(.tokenPolicy, tokens.policy.bytes)
         return EntryUpdate(evaluation, result: .token(outcome))

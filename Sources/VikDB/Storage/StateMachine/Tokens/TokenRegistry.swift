@@ -14,6 +14,7 @@ package final class TokenRegistry: Sendable {
     /// The ``/VikWire/TokenPolicy/version``, without a lock.
     package var version: LogIndex { newestVersion.load(ordering: .acquiring) }
     package var policy: TokenPolicy { table.withLock { $0.policy } }
+    package var current: TokenTable { table.withLock(\.self) }
     package var count: Int { table.withLock { $0.count } }
 
     package func token(named name: String) -> Token? { table.withLock { $0[name] } }
@@ -24,11 +25,11 @@ package final class TokenRegistry: Sendable {
         stamp.version >= version || table.withLock { $0.honors(stamp) }
     }
 
-    package func apply(_ command: TokenCommand, at index: LogIndex) -> TokenOutcome {
+    package func apply(_ command: TokenCommand, at index: LogIndex, level: Level) -> TokenOutcome {
         table.withLock { table in
             defer { newestVersion.store(index, ordering: .releasing) }
             let before = command.name.flatMap { table[$0] }
-            let outcome = table.apply(command, at: index)
+            let outcome = table.apply(command, at: index, level: level)
             if let before { usage.keep(table[before.name]?.secrets ?? [], of: before.id) }
             return outcome
         }

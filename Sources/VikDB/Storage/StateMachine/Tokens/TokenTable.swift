@@ -13,6 +13,9 @@ package struct TokenTable: Sendable {
 
     package var count: Int { tokens.count }
 
+    /// In the order of their names.
+    package var all: [Token] { tokens.values.sorted { $0.name < $1.name } }
+
     package subscript(name: String) -> Token? { tokens[name] }
 
     package func name(of id: TokenID) -> String? { names[id] }
@@ -26,7 +29,16 @@ package struct TokenTable: Sendable {
         return token.changedAt <= stamp.version
     }
 
-    package mutating func apply(_ command: TokenCommand, at index: LogIndex) -> TokenOutcome {
+    package mutating func apply(_ command: TokenCommand, at index: LogIndex, level: Level) -> TokenOutcome {
+        let outcome: TokenOutcome = apply(command, at: index)
+        // The records of lower levels have one field for both.
+        if level < .safeDefaults, let name = command.name, let token = tokens[name] {
+            tokens[name]?.grantedAt = token.changedAt
+        }
+        return outcome
+    }
+
+    private mutating func apply(_ command: TokenCommand, at index: LogIndex) -> TokenOutcome {
         policy.version = index
         let existing = command.name.flatMap { tokens[$0] }
         switch (command, existing) {
@@ -41,6 +53,7 @@ package struct TokenTable: Sendable {
             store(Token(name: name, id: TokenID(createdAt: index), rights: rights, secret: secret))
         case (_, nil): return .notFound
         case (.update(_, let rights), var token?):
+            if !token.rights.includes(rights) { token.grantedAt = index }
             token.rights = rights
             token.changedAt = index
             store(token)

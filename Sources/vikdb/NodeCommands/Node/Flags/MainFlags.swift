@@ -8,7 +8,9 @@ struct MainFlags: ParsableArguments {
     @Option(
         name: .both("addr"),
         help: .value(
-            "host:port", "Address of the HTTP API. Without a host, the node listens on all interfaces.",
+            "host:port",
+            "Address of the HTTP API. Without a host, other machines are served only if a member is on one, or if "
+                + "clients need a token or a certificate. 0.0.0.0 or [::] serves them always.",
             default: ":8080"),
         transform: FlagValues.listenAddress)
     var addr: HostPort = try! HostPort(host: "", port: 8080, forListening: true)
@@ -88,8 +90,9 @@ struct MainFlags: ParsableArguments {
         name: .both("root-token-file"),
         help: .value(
             "path",
-            "Private file with the root token, as NAME.SECRET. Its holder is an admin at this node. The file "
-                + "is reloaded when it changes, and may be empty or missing."),
+            "Private file with the root token, as NAME.SECRET. Its holder is an admin at this node. A new cluster "
+                + "with a root token enforces access tokens. The file is reloaded when it changes, and may be empty or "
+                + "missing."),
         completion: .file(), transform: FlagValues.file)
     var rootTokenFile: String?
 

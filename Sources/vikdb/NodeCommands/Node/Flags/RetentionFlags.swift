@@ -27,7 +27,8 @@ struct RetentionFlags: ParsableArguments {
             "time",
             "How long changes are kept for watchers; 0 keeps none. A watcher that resumes within this time "
                 + "misses nothing. The changes may take a quarter of -log-retention-max, and none are kept while "
-                + "the disk is nearly full. A bare number is in minutes. From 0 to 1d.", default: "10m"),
+                + "the disk is nearly full. An access token without the right history can read no further back. "
+                + "A bare number is in minutes. From 0 to 1d.", default: "10m"),
         transform: FlagValues.duration(.zero ... .seconds(86_400), bareUnit: "m"))
     var watchHistory: Duration = .seconds(600)
 }

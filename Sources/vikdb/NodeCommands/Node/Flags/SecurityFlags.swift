@@ -27,9 +27,8 @@ struct SecurityFlags: ParsableArguments {
         name: .both("allowed-hosts"),
         help: .value(
             "name,…",
-            "Host names that requests may use. Omit ports. IP addresses, localhost and the hosts in this "
-                + "node's addresses are always allowed. With this flag all requests are checked; without it, only "
-                + "operator requests."),
+            "More names by which browsers and operators may reach the node. Omit ports. IP addresses, localhost and "
+                + "the hosts in this node's addresses are always allowed."),
         transform: FlagValues.hosts)
     var allowedHosts: [String]?
 

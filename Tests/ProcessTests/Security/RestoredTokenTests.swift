@@ -42,8 +42,33 @@ extension ProcessTests {
                     dropped the token ops, which was deleted or rotated later
                     access tokens are enforced, as they were later
                     no admin token is left: start a node with -root-token-file, and create one with that token
+                    the archive lacks some later writes
+                    restored 2 tokens as they were then; revoke again any that were revoked since: kept, narrowed
 
                     """), "\(run.output)")
+        }
+
+        @Test func restoreKeepsTheRevocationsOfAClusterThatWasRestoredBefore() throws {
+            let run = try CommandShell(endpoints: ["127.0.0.1:\(Ports.take())"]).run(
+                """
+                set -e
+                serve() {
+                    vikdb -addr "$VIKDB_ENDPOINTS" -data-dir $1 2> /dev/null &
+                    node=$!
+                    until vikdb health > /dev/null 2>&1; do sleep 0.1; done
+                    vikdb token $2 > /dev/null
+                    vikdb backup -follow archive -interval 1s 2> /dev/null &
+                    until vikdb status | grep -q ^archive; do sleep 0.2; done
+                    kill $! && wait $!
+                    kill $node && wait $node
+                }
+                serve first 'create leaked -allow read:'
+                origin=$(ls archive)
+                vikdb restore archive -data-dir second > /dev/null
+                serve second 'delete leaked'
+                vikdb restore archive -from "$origin" -data-dir third | tail -n +2
+                """)
+            #expect(run.output == "dropped the token leaked, which was deleted or rotated later\n", "\(run.errors)")
         }
     }
 }

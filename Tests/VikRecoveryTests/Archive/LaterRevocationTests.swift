@@ -72,4 +72,17 @@ import VikWire
             for token in restored.all { #expect(Token(name: token.name, token.bytes) == token) }
         }
     }
+
+    @Test func rotationThatBeganInAGapWithdrawsTheOldSecret() throws {
+        var tokens = TokenTable()
+        var random = SplitMix64(seed: 1)
+        while tokens.all.isEmpty { _ = tokens.apply(.random(&random), at: 5, level: .newest) }
+        let name = tokens.all[0].name
+        let finish = Proposal(TokenCommand.finishRotation(name: name))
+        for (index, isComplete) in [(LogIndex(6), true), (9, false)] {
+            var later = LaterTokens(tokens, at: 5)
+            try later.apply(Entry(index: index, term: 1, kind: .token, payload: finish.payload))
+            #expect(later.isComplete == isComplete && (later.tokens[name] != nil) == isComplete)
+        }
+    }
 }

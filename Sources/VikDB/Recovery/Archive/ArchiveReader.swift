@@ -106,37 +106,29 @@ package struct ArchiveReader {
         return files
     }
 
-    /// The access tokens of the newest state, as far as its files can be read. Unusable ones are reported.
-    ///
-    /// - Parameter state: an earlier state.
-    package func newestTokens(after state: ReplayedState) throws(ArchiveError) -> TokenTable {
-        var tokens: TokenTable = state.tokens
-        var index: LogIndex = state.last.index
-        for file in catalog.files.reversed() where file.isBackup && file.last.index > index {
+    /// Brings `later` to the newest state in this catalog, as far as its files can be read. Unusable ones are reported.
+    package func readNewestTokens(into later: inout LaterTokens) throws(ArchiveError) {
+        for file in catalog.files.reversed() where file.isBackup && file.last.index > later.index {
             try skippingIfUnusable { () throws(ArchiveError) in
                 try storage.withBackup(in: file) { reader throws(BackupError) in
                     while reader.keyCount == 0, try reader.next() != nil {}
-                    tokens = reader.tokens
-                    index = file.last.index
+                    later = LaterTokens(reader.tokens, at: file.last.index)
                 }
             }
         }
-        // The entries behind a gap count too: their commands name a token, and so need no earlier state.
-        let runs: [ArchiveFile] = catalog.files.filter { !$0.isBackup && $0.last.index > index }
+        let runs: [ArchiveFile] = catalog.files.filter { !$0.isBackup && $0.last.index > later.index }
         storage.prefetch(runs.map(\.path))
-        for (done, file) in runs.enumerated() where file.last.index > index {
+        for (done, file) in runs.enumerated() where file.last.index > later.index {
             report(.checking(done: done, total: runs.count))
             try skippingIfUnusable { () throws(ArchiveError) in
-                for entry in try storage.run(in: file).entries where entry.kind == .token && entry.index > index {
-                    guard let command = try? TokenCommand(from: entry.payload) else {
+                for entry in try storage.run(in: file).entries where entry.index > later.index {
+                    guard (try? later.apply(entry)) != nil else {
                         throw .damaged(file, "entry \(entry.index) may need a newer vikdb")
                     }
-                    _ = tokens.apply(command, at: entry.index, level: .newest)
                 }
-                index = file.last.index
             }
         }
-        return tokens
+        if later.index < catalog.lastIndex { later.isComplete = false }
     }
 
     private func skippingIfUnusable(_ read: () throws(ArchiveError) -> Void) throws(ArchiveError) {

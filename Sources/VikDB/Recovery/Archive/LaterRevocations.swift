@@ -32,3 +32,29 @@ package struct LaterRevocations: Equatable {
         locksOutAdmins = (wasEnforced || isEnforced) && !hasAdmin
     }
 }
+
+/// The access tokens of a later state, as far as an archive shows them.
+package struct LaterTokens {
+    package private(set) var tokens: TokenTable
+    private(set) var index: LogIndex
+    /// False if entries are missing, which may have revoked more.
+    package internal(set) var isComplete: Bool = true
+
+    package init(_ tokens: TokenTable, at index: LogIndex) {
+        self.tokens = tokens
+        self.index = index
+    }
+
+    package mutating func apply(_ entry: Entry) throws(WireError) {
+        if entry.index != index + 1 { isComplete = false }
+        if entry.kind == .token {
+            let command = try TokenCommand(from: entry.payload)
+            let outcome: TokenOutcome = tokens.apply(command, at: entry.index, level: .newest)
+            // The rotation began in a gap, so its new secret is unknown, and the old one is withdrawn.
+            if case .finishRotation(let name) = command, outcome == .notRotating, !isComplete {
+                _ = tokens.apply(.delete(name: name), at: entry.index, level: .newest)
+            }
+        }
+        index = entry.index
+    }
+}

@@ -112,9 +112,10 @@ struct PointFlags: ParsableArguments {
 
     /// Rebuilds that state if `path` is an archive.
     ///
-    /// - Returns: nil for a file; otherwise also its reader, and the highest index in the archive.
+    /// - Returns: nil for a file; otherwise also the readers of its cluster and of those restored from it, oldest
+    ///   first, and the highest index in the archive.
     func state(in path: String, for command: String) throws(CommandFailure) -> (
-        state: ReplayedState, reader: ArchiveReader, lastIndex: LogIndex
+        state: ReplayedState, readers: [ArchiveReader], lastIndex: LogIndex
     )? {
         guard ArchiveLocation.isArchive(path) else {
             guard point == nil, origin.prefix == nil else {
@@ -124,10 +125,14 @@ struct PointFlags: ParsableArguments {
         }
         let location = try ArchiveLocation(path)
         let catalogs = try location.catalogs()
-        var reader = location.reader(of: try origin.onlyMatch(in: catalogs), for: command)
+        let chosen: ArchiveCatalog = try origin.onlyMatch(in: catalogs)
+        var reader = location.reader(of: chosen, for: command)
+        // A restored or recovered cluster begins beyond every version of its origin.
+        let successors: [ArchiveReader] = catalogs.filter { $0.files.allSatisfy { $0.last.index > chosen.lastIndex } }
+            .sorted { $0.lastIndex < $1.lastIndex }.map { location.reader(of: $0, for: command) }
         do throws(ArchiveError) {
             let state: ReplayedState = try reader.state(at: point)
-            return (state, reader, catalogs.map(\.lastIndex).max() ?? 0)
+            return (state, [reader] + successors, catalogs.map(\.lastIndex).max() ?? 0)
         } catch {
             throw CommandFailure("\(error)")
         }

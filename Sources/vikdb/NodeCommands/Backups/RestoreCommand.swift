@@ -74,8 +74,8 @@ struct RestoreCommand: Subcommand {
             let state = replayed?.state
             let lastIndex = replayed?.lastIndex ?? 0
             let version: String = state.map { " as of version \($0.last.index)" } ?? ""
-            var revocations: LaterRevocations?
-            if let replayed { revocations = try revokeTokens(in: replayed.state, asIn: replayed.reader) }
+            var revoked: (lines: [String], isComplete: Bool) = ([], false)
+            if let replayed { revoked = try revokeTokens(in: replayed.state, asIn: replayed.readers) }
             var system = SystemRandomNumberGenerator()
             do throws(BackupError) {
                 let outcome = try restoration.run(
@@ -92,9 +92,8 @@ struct RestoreCommand: Subcommand {
                 for place in places where cluster != nil {
                     print(LogText.escaped("\(place.address) gets \(place.logDirectory) and \(place.tableDirectory)"))
                 }
-                if let revocations {
-                    for line in revocations.lines { print(line) }
-                } else if !outcome.tokens.isEmpty {
+                for line in revoked.lines { print(line) }
+                if !revoked.isComplete, !outcome.tokens.isEmpty {
                     print(
                         "restored \(outcome.tokens.count) tokens as they were then; revoke again any that were revoked "
                             + "since: " + outcome.tokens.joined(separator: ", "))
@@ -106,13 +105,17 @@ struct RestoreCommand: Subcommand {
     }
 
     /// Repeats in `state` what was revoked later.
-    private func revokeTokens(in state: ReplayedState, asIn reader: ArchiveReader) throws(CommandFailure)
-        -> LaterRevocations
+    private func revokeTokens(in state: ReplayedState, asIn readers: [ArchiveReader]) throws(CommandFailure)
+        -> (lines: [String], isComplete: Bool)
     {
         do throws(ArchiveError) {
-            let revocations = LaterRevocations(of: state.tokens, in: try reader.newestTokens(after: state))
+            var later = LaterTokens(state.tokens, at: state.last.index)
+            for reader in readers { try reader.readNewestTokens(into: &later) }
+            let revocations = LaterRevocations(of: state.tokens, in: later.tokens)
             try state.apply(revocations.commands)
-            return revocations
+            let gap: [String] =
+                later.isComplete || state.tokens.all.isEmpty ? [] : ["the archive lacks some later writes"]
+            return (revocations.lines + gap, later.isComplete)
         } catch {
             throw CommandFailure("\(error)")
         }

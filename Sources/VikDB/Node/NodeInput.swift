@@ -124,6 +124,8 @@ package struct AppliedRun: Sendable {
     package let through: LogIndex
     /// One for each entry of the run, in order; nil for entries that are not commands.
     package let results: [CommandResult?]
+    /// A lower bound of ``NodeStatus/recentIndex``.
+    var recentIndex: LogIndex = 0
 
     /// - Parameter results: one result per applied entry. Possibly only a prefix of `entries` was applied.
     init(_ entries: [Entry], _ results: [CommandResult?]) {

@@ -48,14 +48,12 @@ extension NodeShell {
     /// Moves the limit for tokens without the right to history. Called once per round of housekeeping.
     func ageRecentIndex() {
         guard phase == .running else { return }
-        // A watch must be able to follow the read whose version it starts from.
-        let length: NodeDuration = max(options.watchHistory, .seconds(1))
+        let length: NodeDuration = options.recentTime
         let engine: Engine = lanes.engine
         let usesTokens: Bool = engine.stateMachine.tokens.version > 0
         guard history.ageRecentIndex(applied: applied, length: length, usesTokens: usesTokens, now: now) else { return }
         lanes.runRead(.fetch) { () throws(StorageError) in
-            var timeline = try HistoryTimeline(engine.view())
-            return .job(.recentIndex(try timeline.index(olderThanLastLabelBy: .milliseconds(length.milliseconds))))
+            .job(.recentIndex(try engine.recentIndex(within: length)))
         } onError: { _ in
             .job(.recentIndex(0))
         }

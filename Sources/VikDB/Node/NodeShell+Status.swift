@@ -21,6 +21,7 @@ extension NodeShell {
             status.leaderAPIAddress = leader?.apiAddress
             status.commitIndex = core.commit
             status.appliedIndex = applied
+            status.recentIndex = history.recentIndex
             status.lastIndex = core.lastIndex
             status.forwardedIndex = forwarded.newestVersion
             status.isCatchingUp = !catchingUp.isComplete
@@ -46,7 +47,6 @@ extension NodeShell {
             status.level = level
             status.tokenMode = identity.isReplicated ? tokenMode : nil
             status.history = history.extent ?? provisionalHistoryExtent
-            status.recentIndex = history.recentIndex
             status.maxHistoryBytes = min(lanes.engine.options.history?.maxBytes ?? 0, history.spareBytes)
             status.archive = archive.status(at: now, wallTime: history.wallClock?())
             status.firstLogIndex = core.baseIndex + 1

@@ -237,6 +237,7 @@ extension NodeShell {
     func finishApplying(_ run: AppliedRun, duration: TimeAmount) {
         let first = applied + 1
         expiry.noteApplied(first...run.through)
+        history.raiseRecentIndex(to: run.recentIndex)
         applier.finish(run, &core, &writes, &status.metrics, &replies)
         let cost = writes.complete(through: run.through, now: now, &admission.window)
         // A follower's engine does not delay the writes that it forwards.

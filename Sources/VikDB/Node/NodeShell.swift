@@ -144,6 +144,8 @@ package final class NodeShell {
         reads = ReadService(
             options: options, lanes: lanes, board: board, firstContext: firstReadContext, seed: random.next())
         limitHistory()
+        // Nothing is served yet, so this read delays nobody.
+        history.raiseRecentIndex(to: (try? lanes.engine.recentIndex(within: options.recentTime)) ?? 0)
         discovery.bootstrapIfPossible(&core, now: now)
         publish()
         publishSizes()

@@ -37,6 +37,7 @@ import VikWire
         try TokenNode.run { tokens in
             let secret = try put("secret", tokens)
             let last = try put("public", tokens)
+            _ = try put("still public", tokens)
             let reader = try tokens.create("reader", "read:a/", "history:b/")
             let historian = try tokens.create("historian", "history:a/")
             let newer = try put("newer", tokens)
@@ -77,13 +78,27 @@ import VikWire
         try TokenNode.run(configure: { $0.node.watchHistory = .seconds(1) }) { tokens in
             let reader = try tokens.create("reader", "read:a/")
             let old = try put("old", tokens)
+            _ = try put("newer", tokens)
             let current = try put("current", tokens)
-            try poll(for: "the old state to age") {
-                try tokens.status("GET", "/kv/range?prefix=a/&pages=\(old)", as: reader) == 410 ? () : nil
+            try poll(for: "the old states to age") {
+                try tokens.status("GET", "/kv/range?prefix=a/&pages=\(current - 1)", as: reader) == 410 ? () : nil
             }
             #expect(try routes(serving: old, to: reader, tokens) == none)
             #expect(try tokens.status("GET", "/kv/range?prefix=a/&pages=\(current)", as: reader) == 200)
             #expect(try tokens.status("GET", "/kv/watch?prefix=a/&wait=1&since=\(current)", as: reader) == 200)
+            #expect(try routes(serving: current - 1, to: reader, tokens) == [false, false, false, true])
+        }
+    }
+
+    @Test func rotationChangesNothingBelowLevel13() throws {
+        try TokenNode.run(configure: { $0.node.heldLevel = Level(rawValue: 12)! }) { tokens in
+            _ = try tokens.create("reader", "read:")
+            let version = try put("first", tokens)
+            let rotation = try tokens.send("POST", "/auth/tokens/reader/rotation", as: tokens.admin)
+            let reader = try #require(rotation.json["token"] as? String)
+            try tokens.send("POST", "/auth/tokens/reader/rotation/finish", as: tokens.admin)
+            _ = try put("second", tokens)
+            #expect(try tokens.status("GET", "/kv/watch?prefix=a/&wait=1&since=\(version)", as: reader) == 200)
         }
     }
 }

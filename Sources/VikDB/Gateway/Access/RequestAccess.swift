@@ -34,6 +34,8 @@ final class RequestAccess {
     private var routeAllowedIn: Authenticator.Generation?
     /// The denial that stands unless the node turns out to be behind.
     @Boxed private var openDenial: HTTPFailure?
+    /// How far back the last step may read, if it reads the past.
+    private var sealedLimit: (keys: KeyRange, oldest: LogIndex)?
     private var isUseNoted = false
     private var isObserved = false
 
@@ -147,6 +149,10 @@ final class RequestAccess {
     /// - Parameter isRepeatable: whether the step can run again after the node has caught up. A node that is replaying
     ///   its log passes through states in which a valid token does not exist yet.
     func confirm(isRepeatable: Bool = false) throws(HTTPFailure) -> Verdict {
+        // The node may have caught up since the step was sealed.
+        if isRepeatable, catchUps == 0, let (keys, oldest) = sealedLimit, oldest < oldestState(of: keys) {
+            return .needsCatchUp
+        }
         guard generation != authenticator.refresh() else { return .allowed }
         let before: (TokenMode, LogIndex?) = (policy.mode, identity.token?.grantedAt)
         let verdict: Verdict = try check(step, nil, mayWait: isRepeatable && catchUps == 0)
@@ -162,7 +168,9 @@ final class RequestAccess {
         guard policy.mode == .enforce, let token = identity.token, !token.rights.historical.covers(keys) else {
             return 0
         }
-        return max(token.grantedAt, context.host.service.status.recentIndex)
+        let status: NodeStatus = context.host.service.status
+        // The records of lower levels do not tell a gained right from a rotation.
+        return max(status.level < .safeDefaults ? token.id.createdAt : token.grantedAt, status.recentIndex)
     }
 
     private func refresh() {
@@ -204,12 +212,14 @@ final class RequestAccess {
 
     /// Adds what the node needs to know about the token.
     func seal(_ step: RequestStep) throws(HTTPFailure) -> RequestStep {
+        sealedLimit = nil
         switch step {
         case .write(let proposal, let then): return .write(try sealed(proposal), then: then)
         case .administer(let request, let forwards, _, let then):
             return .administer(request, forwards: forwards, stamp: stamp, then: then)
         case .query(.history(var query), let options, let isLarge, let then) where policy.mode == .enforce:
             query.oldest = oldestState(of: query.keys)
+            sealedLimit = (query.keys, query.oldest)
             return .query(.history(query), options, isLarge: isLarge, then: then)
         default: return step
         }

@@ -60,8 +60,12 @@ struct HistoryUpkeep {
         return true
     }
 
-    mutating func finishRecentLookup(_ index: LogIndex) {
+    mutating func raiseRecentIndex(to index: LogIndex) {
         recentIndex = max(recentIndex, index)
+    }
+
+    mutating func finishRecentLookup(_ index: LogIndex) {
+        raiseRecentIndex(to: index)
         recentLookup.isRunning = false
     }
 
@@ -83,4 +87,19 @@ struct HistoryUpkeep {
         self.extent = extent
         isLookingUp = false
     }
+}
+
+extension Engine {
+    /// An entry that was logged more than `time` before the last one; 0 if none is known, or the cluster has no tokens.
+    func recentIndex(within time: NodeDuration) throws(StorageError) -> LogIndex {
+        guard stateMachine.tokens.version > 0 else { return 0 }
+        var timeline = try HistoryTimeline(view())
+        return try timeline.index(olderThanLastLabelBy: .milliseconds(time.milliseconds))
+    }
+}
+
+extension NodeOptions {
+    /// How far back a token without the right to history may read. A watch must be able to follow the read whose
+    /// version it starts from.
+    var recentTime: NodeDuration { max(watchHistory, .seconds(1)) }
 }

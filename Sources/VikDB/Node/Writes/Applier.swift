@@ -45,12 +45,18 @@ struct Applier {
         }
         runStart = clock()
         let reads = writes.reads(through: run.upperBound)
+        let recentTime: NodeDuration = options.recentTime
         lanes.run(.apply) { [log = lanes.log, engine = lanes.engine] () throws(StorageError) in
             let entries =
                 if let cached { cached } else {
                     try log.read(from: run.lowerBound, through: run.upperBound, maxBytes: maxBytes)
                 }
-            return .job(.applied(AppliedRun(entries, try engine.apply(entries, reading: reads))))
+            var applied = AppliedRun(entries, try engine.apply(entries, reading: reads))
+            // A node that replays or catches up passes hours in a moment, and serves reads right afterwards.
+            if entries.contains(where: { $0.kind == .history }) {
+                applied.recentIndex = (try? engine.recentIndex(within: recentTime)) ?? 0
+            }
+            return .job(.applied(applied))
         }
         return nil
     }

@@ -69,10 +69,11 @@ struct EtcdWatchOptions: Equatable, Sendable {
         return true
     }
 
-    /// Cancels each watch that starts before the first revision that is available for its keys.
-    mutating func cancel(compactedBefore revision: (KeyRange) -> LogIndex) {
+    /// Cancels each watch that would show a state before the oldest one that is available for its keys.
+    mutating func cancel(before oldest: (KeyRange) -> LogIndex) {
         let compacted: [(id: Int64, revision: LogIndex)] = watches.compactMap { watch in
-            let first: LogIndex = revision(watch.range)
+            // Clients watch from the revision that they have just read, which may be the oldest.
+            let first: LogIndex = oldest(watch.range) + (watch.wantsPrevious ? 1 : 0)
             return watch.startRevision > 0 && watch.startRevision < first ? (watch.id, first) : nil
         }
         replies += compacted.map { .compacted(id: $0.id, revision: $0.revision) }

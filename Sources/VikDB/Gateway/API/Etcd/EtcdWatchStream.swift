@@ -18,7 +18,7 @@ struct EtcdWatchStream: WatchDialect {
 
     /// etcd confirms a watch before it knows whether it has the history, and waits for a revision in the future.
     mutating func start(at current: LogIndex, on node: ServingNode, oldest: (KeyRange) -> LogIndex) -> WatchPart {
-        options.cancel { oldest($0) + 1 }
+        options.cancel(before: oldest)
         let position = options.start(at: current)
         var encoder = EtcdWatchEncoder(options, EtcdHeader(node))
         encoder.begin(at: current)

@@ -378,10 +378,13 @@ final class HTTPConnection: ChannelDuplexHandler {
     private func admitClient() throws(HTTPFailure) {
         // The mode can change while the connection is open.
         guard !loop.authenticator.isEnforcing else { return }
-        let own: SocketAddress? = context?.channel.localAddress
-        let client: String? = context?.channel.remoteAddress?.ipAddress
-        guard isLocal || (client != nil && client == own?.ipAddress) || loop.service.status.hasRemoteMembers else {
-            let port: Int = own?.port ?? 0
+        let status: NodeStatus = loop.service.status
+        guard isLocal || status.hasRemoteMembers || isClientOnThisMachine else {
+            // The entry that enforces tokens may be among those that it has yet to apply.
+            if status.isCatchingUp, status.appliedIndex < status.lastIndex {
+                throw HTTPFailure(.notReady, "this node is replaying its log")
+            }
+            let port: Int = context?.channel.localAddress?.port ?? 0
             let flag: String = loop.isAdmin ? "-admin-addr" : "-addr"
             throw HTTPFailure(
                 .forbidden,
@@ -389,6 +392,14 @@ final class HTTPConnection: ChannelDuplexHandler {
                     + "or \(flag) [::]:\(port) for IPv6")
         }
         isAdmitted = true
+    }
+
+    private var isClientOnThisMachine: Bool {
+        guard let client = context?.channel.remoteAddress?.ipAddress else { return false }
+        if client == context?.channel.localAddress?.ipAddress { return true }
+        // Linux connects to a secondary address from the primary one.
+        let devices: [NIONetworkDevice] = (try? System.enumerateDevices()) ?? []
+        return devices.contains { $0.address?.ipAddress.map { [$0, "::ffff:" + $0].contains(client) } ?? false }
     }
 
     /// Drops the reply to a check that the body, or a response, has overtaken.

@@ -83,10 +83,10 @@ struct CertsCommand: Subcommand {
             for argument in names {
                 let names = renews ? namesForRenewal(Self.split(argument)) : Self.split(argument)
                 try write(authority.chained(authority.sign(names: names, validDays: days)), as: names[0])
-                print("\(dir)/\(names[0]).pem and .key for \(names.joined(separator: ", "))")
+                print("\(LogText.escaped(dir))/\(names[0]).pem and .key for \(names.joined(separator: ", "))")
             }
             if !names.isEmpty {
-                print("signed by \(dir)/ca.pem, which nodes and clients need")
+                print("signed by \(LogText.escaped(dir))/ca.pem, which nodes and clients need")
                 warnIfShortened(by: authority)
             }
             return EXIT_SUCCESS
@@ -132,7 +132,7 @@ struct CertsCommand: Subcommand {
                     + "reject these certificates. To use an existing CA, delete the new files and run this with "
                     + (isBesideAuthority ? "-dir ." : "-dir and the directory of its ca.key"))
         } else {
-            print("created a new CA in \(dir); to use an existing one, give its directory in -dir")
+            print("created a new CA in \(LogText.escaped(dir)); to use an existing one, give its directory in -dir")
         }
         return authority
     }

@@ -117,13 +117,10 @@ struct ClusterCompletion {
         if inventory.isSecured, !tokens.isEmpty { return try await checkAccess(db) }
         try update { $0.isSecured = false }
         let admin = try await createAdminToken(db)
-        guard try await db.tokenMode() != .enforce else {
-            try update { $0.isSecured = true }
-            return try StandardOutput.write(line: "Created the admin token.")
-        }
         // The cluster was restored, or founded by an earlier release.
-        try await db.setTokenMode(.enforce)
-        // Only now is it too late for anybody else to add one.
+        let isOpen: Bool = try await db.tokenMode() != .enforce
+        if isOpen { try await db.setTokenMode(.enforce) }
+        // Only now is it too late for anybody else to add one. That person may have enforced tokens too.
         for token in try await db.tokens() where token.name != admin {
             warnings.append(
                 "the access token \(token.name) (\(token.rights.joined(separator: ", "))) exists already, and any "
@@ -132,11 +129,12 @@ struct ClusterCompletion {
         }
         let hasKeys = try await db.scan().keysOnly().pageSize(1).contains { _ in true }
         try update { $0.isSecured = true }
-        let keys =
-            hasKeys
-            ? "The cluster has keys already. Check that they are yours, since any client can write to an open cluster."
-            : "The cluster has no keys."
-        try StandardOutput.write(line: "Created the admin token, and enforced access tokens. \(keys)")
+        var line: String = isOpen ? "Created the admin token, and enforced access tokens." : "Created the admin token."
+        if hasKeys {
+            line +=
+                " The cluster has keys already. Check that they are yours, since any client can write to an open cluster."
+        }
+        try StandardOutput.write(line: line)
     }
 
     /// - Returns: its name.

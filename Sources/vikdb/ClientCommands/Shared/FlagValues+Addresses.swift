@@ -23,10 +23,15 @@ extension FlagValues {
         try text.split(separator: ",", omittingEmptySubsequences: false).map { entry in
             let name = String(entry.drop { $0 == " " })
             guard let address = try? HostPort.parse(name) else {
-                throw ValidationError("expected host:port,host:port,…, but one entry is '\(name)'")
+                throw ValidationError("expected host:port,host:port,…, but \(position(of: entry, in: text)) is not")
             }
             return address
         }
+    }
+
+    /// Names an entry of a comma-separated list without repeating it, since it may be a misplaced secret.
+    package static func position(of entry: Substring, in list: String) -> String {
+        "entry \(list[..<entry.startIndex].count { $0 == "," } + 1)"
     }
 
     package static func cluster(_ text: String) throws -> [HostPort] {

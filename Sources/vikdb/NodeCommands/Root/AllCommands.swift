@@ -128,7 +128,7 @@ package struct AllCommands: ParsableCommand {
                     takesValues: ["put", "register"].contains(name))
             let origin = settings?.origin(of: message).map { "\($0): " } ?? ""
             // The reason may quote an entry of a list, which may be a URL with a password.
-            let text = message.replacing(/:[^\s']*@/, with: ":…@")
+            let text = message.replacing(/:[^\s']*@/, with: ":…@").replacing(#/\n +- /#, with: " ")
             throw Misuse(sentence: "\(origin)\(text) (vikdb \(name) -help lists the flags)")
         }
     }

@@ -13,6 +13,8 @@ def read_text(path: FilePath, name: str) -> str:
         with open(os.fspath(path), "rb") as file:
             data = file.read(MAX_FILE_BYTES + 1)
     except OSError as error:
+        if "\n" in str(path):
+            raise ValueError(f"expected the path of the {name}, not its contents") from None
         raise ValueError(f"cannot read the {name} {path}: {error.strerror}") from None
     if len(data) > MAX_FILE_BYTES:
         raise ValueError(f"{path} is too large to be a {name}")

@@ -214,7 +214,7 @@ class Operations:
         if prefix is not None and (start is not None or end is not None):
             raise ValueError("pass either prefix, or start and end")
         if pages not in (None, "latest"):
-            raise ValueError(f'pages must be "latest" or None, not {pages!r}')
+            raise ValueError('pages must be "latest" or None')
         if pages and (snapshot or at is not None):
             raise ValueError("at and snapshot choose the state of all pages, so leave out pages")
         bounds = {"prefix": prefix, "start": start, "end": end}

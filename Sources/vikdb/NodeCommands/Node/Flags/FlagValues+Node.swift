@@ -15,7 +15,7 @@ extension FlagValues {
         let changes = try text.split(separator: ",", omittingEmptySubsequences: false).map { entry in
             let parts = entry.drop { $0 == " " }.split(separator: "=", omittingEmptySubsequences: false)
             guard parts.count == 2 else {
-                throw ValidationError("expected host:port=host:port,…, but one entry is '\(entry)'")
+                throw ValidationError("expected host:port=host:port,…, but \(position(of: entry, in: text)) is not")
             }
             return (old: try address(String(parts[0])), new: try address(String(parts[1])))
         }
@@ -35,7 +35,7 @@ extension FlagValues {
         try text.split(separator: ",", omittingEmptySubsequences: false).map { entry in
             let host = String(entry.drop { $0 == " " })
             guard (try? HostPort(host: host, port: 80)) != nil else {
-                throw ValidationError("expected names without ports, but one entry is '\(host)'")
+                throw ValidationError("expected names without ports, but \(position(of: entry, in: text)) is not")
             }
             return host
         }
@@ -51,7 +51,8 @@ extension FlagValues {
             }
             let parts = origin.split(separator: "://", omittingEmptySubsequences: false)
             guard parts.count == 2, !parts[0].isEmpty, HostPort(authority: String(parts[1])) != nil else {
-                throw ValidationError("expected scheme://host or scheme://host:port, but one entry is '\(entry)'")
+                throw ValidationError(
+                    "expected scheme://host or scheme://host:port, but \(position(of: entry, in: text)) is not")
             }
             return origin
         }

@@ -159,7 +159,8 @@ let package = Package(
         testSupport("Fuzz", layers + ["VikStorageTestSupport", nioEmbedded, logging]),
         .target(
             name: "VikSimulator",
-            dependencies: layers + ["VikStorageTestSupport", "VikServiceTestSupport", nioCore, nioEmbedded, logging],
+            dependencies: ["VikDB", "VikStorageTestSupport", "VikServiceTestSupport", nioCore, nioEmbedded, logging]
+                + layers,
             path: "Tests/Support/Simulator", swiftSettings: strict),
         .executableTarget(
             name: "VikSoak", dependencies: ["VikSimulator", arguments], path: "Tests/Tools/VikSoak",

@@ -20,8 +20,8 @@ import VikWire
         return options
     }
 
-    private static func join(_ members: [HostPort], advertised: HostPort? = nil) -> NodeSettings.Join {
-        NodeSettings.Join(members: members, port: 7_000, advertised: advertised)
+    private static func join(_ members: [HostPort], advertised: HostPort? = nil) -> JoinQuestion {
+        JoinQuestion("node4", members: members, port: 7_000, advertised: advertised)
     }
 
     @Test func joiningNodeRetriesEveryMemberUntilOneKnowsIt() async throws {

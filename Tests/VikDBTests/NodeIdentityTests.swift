@@ -40,10 +40,14 @@ import VikWire
         _ replication: NodeSettings.Replication?, store: StoreID, stored: Configuration?, joined: JoinedMember? = nil,
         log: LogRecorder = LogRecorder(), local: String = "none"
     ) throws(StartError) -> OwnMember {
-        var settings = NodeSettings(logDirectory: "/log", tableDirectory: "/tables")
-        settings.replication = replication
-        return try OwnMember.find(
-            settings, store: store, stored: stored, joined: joined, logger: log.logger, isLocal: { $0 == local })
+        var planner = StartPlanner(replication, store: store, stored: stored)
+        planner.isLocal = { $0 == local }
+        switch try planner.plan(reply: joined) {
+        case .ask(let question): throw .flags("it asks \(question.members)")
+        case .standalone(let own), .found(let own), .resume(let own):
+            own.logWarnings(to: log.logger)
+            return own
+        }
     }
 
     private static func rejection(
@@ -199,15 +203,17 @@ import VikWire
     }
 
     @Test func nodeThatMatchesNoStoredMemberIsRejected() throws {
-        // As after its removal.
+        // The founder without a name might have been this node.
+        let stored = Configuration(
+            clusterID: Self.clusterID,
+            members: [Self.founder(0), Self.founder(1), Self.founder(2, store: .zero, nodeName: "")])
         let rejection = Self.rejection(
-            Self.bootstrap("node9", [try HostPort.parse("10.0.0.9:8081")]), store: Self.store(9), stored: Self.stored,
+            Self.bootstrap("node9", [try HostPort.parse("10.0.0.9:8081")]), store: Self.store(9), stored: stored,
             local: "10.0.0.9")
         #expect(rejection.contains("it was removed") && rejection.contains("start it with -join"), "\(rejection)")
         // The address of a member with a different name.
-        #expect(throws: StartError.self) {
-            try Self.find(Self.bootstrap("node9"), store: Self.store(9), stored: Self.stored, local: "10.0.0.2")
-        }
+        let other = Self.rejection(Self.bootstrap("node9"), store: Self.store(9), stored: stored, local: "10.0.0.2")
+        #expect(other.contains("belong to the member node1"), "\(other)")
     }
 
     @Test func clusterMemberCannotStartStandalone() {

@@ -19,8 +19,7 @@ final class IdentityCheck {
     private static let rest = TimeAmount.seconds(30)
 
     private let own: MemberIdentity
-    /// With `-join` the cluster decides where the node listens.
-    private let isJoining: Bool
+    private let keepsAddress: Bool
     private let eventLoop: any EventLoop
     private let options: TransportOptions
     private let logger: Logger
@@ -38,17 +37,12 @@ final class IdentityCheck {
     /// - Parameter whenReplaced: called once if the node must restart, with members that know its identity.
     /// - Returns: nil for a standalone node.
     init?(
-        of identity: NodeIdentity, _ settings: NodeSettings, eventLoop: any EventLoop, options: TransportOptions,
+        of identity: NodeIdentity, _ planned: OwnMember, eventLoop: any EventLoop, options: TransportOptions,
         logger: Logger, whenReplaced: @escaping ([HostPort]) -> Void
     ) {
-        guard let start = settings.replication?.start else { return nil }
-        if case .joining(let join) = start {
-            isJoining = !join.keepsAddress
-            firstAsked = join.members
-        } else {
-            isJoining = false
-            firstAsked = []
-        }
+        guard identity.isReplicated else { return nil }
+        keepsAddress = planned.keepsAddress
+        firstAsked = planned.contacts
         own = identity.member
         self.eventLoop = eventLoop
         self.options = options
@@ -67,7 +61,7 @@ final class IdentityCheck {
         guard !all.isEmpty, rounds == nil || all != asked else { return }
         rounds?.stop()
         asked = all
-        let join = NodeSettings.Join(members: all, port: own.address?.port ?? 0, advertised: own.address)
+        let join = JoinQuestion(own.nodeName, members: all, port: own.address?.port ?? 0, advertised: own.address)
         let request = JoinRequest(store: own.store, nodeName: own.nodeName)
         let rounds = JoinRounds(join, request, eventLoop: eventLoop, options: options, logger: logger) { [weak self] in
             self?.finish($0, current())
@@ -85,32 +79,24 @@ final class IdentityCheck {
     private func finish(_ answer: JoinedMember, _ current: Affiliation) {
         rounds?.stop()
         rounds = nil
-        guard !isOver, let member = answer.configuration.member(answer.id) else { return }
-        let cluster = answer.configuration.clusterID
-        let isAddedAgain = cluster == current.cluster && answer.id != own.id
-        // A node without entries has nothing that a recovery could lose.
-        let followsRecovery = !current.hasEntries && cluster.succeeds(current.cluster)
-        // Another cluster may have nodes at former addresses of this one.
-        guard current.cluster == .zero || isAddedAgain || followsRecovery else { return }
-        // A drill may have a member of the same name.
-        let mayMove = isJoining && !followsRecovery
-        guard mayMove || HostPort.areSame(member.address, own.address?.description ?? "") else {
-            // Another machine has taken this one's place, or the two share a name.
+        guard !isOver else { return }
+        let verdict: StartPlanner.Verdict = StartPlanner.judge(
+            answer, as: own, keepsAddress: keepsAddress, cluster: current.cluster, hasEntries: current.hasEntries)
+        switch verdict {
+        case .carryOn: break
+        case .isElsewhere(let address):
             if !isElsewhere {
                 logger.warning(
                     "the cluster has a member with this -node-id at another address",
-                    metadata: ["there": "\(member.address)", "here": "\(own.address?.description ?? "")"])
+                    metadata: ["there": "\(address)", "here": "\(own.address?.description ?? "")"])
             }
             isElsewhere = true
             restsUntil = .now() + Self.rest
-            return
+        case .restart(let reason):
+            isOver = true
+            logger.notice(
+                "\(reason): restarting as a new member", metadata: ["member": "\(answer.id)", "former": "\(own.id)"])
+            whenReplaced(asked)
         }
-        isOver = true
-        logger.notice(
-            answer.id == own.id || followsRecovery
-                ? "this node is a member of a cluster, whose data its store does not have: restarting as a new member"
-                : "the cluster has removed this node and added it again: restarting as a new member",
-            metadata: ["member": "\(answer.id)", "former": "\(own.id)"])
-        whenReplaced(asked)
     }
 }

@@ -15,7 +15,7 @@ package final class Joining: Sendable {
 
     /// - Parameter whenJoined: called once, on that thread.
     package init(
-        _ join: NodeSettings.Join, _ request: JoinRequest, options: TransportOptions, logger: Logger,
+        _ join: JoinQuestion, _ request: JoinRequest, options: TransportOptions, logger: Logger,
         whenJoined: @escaping @Sendable (JoinedMember) -> Void
     ) {
         let eventLoop = group.next()
@@ -36,7 +36,7 @@ package final class Joining: Sendable {
 
 /// Asks each address independently, with backoff, until one member knows this node. Bound to its loop.
 final class JoinRounds {
-    private let join: NodeSettings.Join
+    private let join: JoinQuestion
     private let request: JoinRequest
     private let eventLoop: any EventLoop
     private let options: TransportOptions
@@ -62,7 +62,7 @@ final class JoinRounds {
     }
 
     init(
-        _ join: NodeSettings.Join, _ request: JoinRequest, eventLoop: any EventLoop, options: TransportOptions,
+        _ join: JoinQuestion, _ request: JoinRequest, eventLoop: any EventLoop, options: TransportOptions,
         logger: Logger, whenJoined: @escaping (JoinedMember) -> Void
     ) {
         self.join = join

@@ -19,27 +19,33 @@ extension Node {
     /// directories.
     package static func start(_ settings: NodeSettings, logger: Logger) throws(StartError) -> Node {
         let stores = try OpenedStores.open(settings, logger: logger)
-        return try start(
-            settings, stores: stores, api: try ClientAPI.bind(settings, logger: logger), joined: nil, logger: logger)
+        switch try stores.planner(settings).plan() {
+        case .ask: throw .flags("this node must ask its cluster who it is")
+        case .standalone(let own), .found(let own), .resume(let own):
+            let api: ClientAPI = try ClientAPI.bind(settings, logger: logger)
+            return try start(settings, as: own, stores: stores, api: api, logger: logger)
+        }
     }
 
     /// - Parameters:
     ///   - api: already listening. It serves the node once the node has started.
-    ///   - joined: the cluster's response to ``OpenedStores/joinRequest(_:)``, if there was such a request.
     ///   - whenReplaced: called once, on the node's loop, if the cluster knows this node under a different member id,
     ///     or knows it while its empty store would bootstrap a cluster. The node must restart and ask the given members
     ///     for its identity.
     ///   - beforeServing: called when nothing can fail any more, before the first request reaches the node.
     package static func start(
-        _ settings: NodeSettings, stores: OpenedStores, api: ClientAPI, joined: JoinedMember?, logger: Logger,
+        _ settings: NodeSettings, as own: OwnMember, stores: OpenedStores, api: ClientAPI, logger: Logger,
         whenReplaced: @escaping @Sendable ([HostPort]) -> Void = { _ in }, beforeServing: () -> Void = {}
     ) throws(StartError) -> Node {
         let nodeGroup = MultiThreadedEventLoopGroup(numberOfThreads: 1)
         let executor = ThreadExecutor()
         do throws(StartError) {
-            let own = try OwnMember.find(
-                settings, store: stores.identity.id, stored: stores.configuration, joined: joined, logger: logger)
-            let identity = identity(settings, own, store: stores.identity.id, apiPort: api.port)
+            own.logWarnings(to: logger)
+            let apiAddress: HostPort = settings.announcedAPIAddress(own: own.address, boundPort: api.port)
+            let identity: NodeIdentity = own.identity(
+                settings.replication, store: stores.store,
+                apiAddress: APIAddress(apiAddress.description, isSecure: settings.apiCredentials != nil),
+                hasRootToken: settings.rootToken?.current != nil)
             let eventLoop = nodeGroup.next()
             let inbox = LoopInbox(eventLoop: eventLoop)
             var status = NodeStatus(isReplicated: identity.isReplicated, nodeID: identity.member.nodeName)
@@ -135,21 +141,6 @@ extension Node {
 
     // MARK: Startup helpers
 
-    private static func identity(
-        _ settings: NodeSettings, _ own: OwnMember, store: StoreID, apiPort: Int?
-    ) -> NodeIdentity {
-        var bootstrapWithout: [HostPort] = []
-        if case .bootstrap(let founders) = settings.replication?.start { bootstrapWithout = founders.bootstrapWithout }
-        let apiAddress = settings.announcedAPIAddress(own: own.address, boundPort: apiPort)
-        var member = MemberIdentity(
-            id: own.id, store: store, nodeName: settings.replication?.nodeName ?? Member.loneName, address: own.address,
-            apiAddress: APIAddress(apiAddress.description, isSecure: settings.apiCredentials != nil))
-        member.hasRootToken = settings.rootToken?.current != nil
-        return NodeIdentity(
-            member, cluster: own.founders, bootstrapWithout: bootstrapWithout.map(\.description), joined: own.joined,
-            addressChanges: settings.replication?.addressChanges ?? AddressChanges())
-    }
-
     private static func wait(
         on eventLoop: any EventLoop, _ own: OwnMember,
         for body: @escaping @Sendable () -> EventLoopFuture<NIOLoopBound<NodeLoop>>
@@ -193,7 +184,7 @@ private struct LoopParts: Sendable {
         options.plainPeers = settings.replication?.plainPeers
         options.forwardedPort = settings.replicationPort(advertisedAs: own.address)
         let identityCheck = IdentityCheck(
-            of: identity, settings, eventLoop: eventLoop, options: options, logger: logger, whenReplaced: whenReplaced)
+            of: identity, own, eventLoop: eventLoop, options: options, logger: logger, whenReplaced: whenReplaced)
         let loop = NodeLoop(
             eventLoop: eventLoop, inbox: inbox, shell: shell, sender: sender, board: board, ended: ended,
             identityCheck: identityCheck, certificates: certificates, tick: settings.tickLength)

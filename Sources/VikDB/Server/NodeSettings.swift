@@ -96,13 +96,11 @@ package struct NodeSettings: Sendable {
     package struct Join: Sendable {
         /// `-join`: any members of the cluster.
         package var members: [HostPort]
-        /// Whether to ask them even if the stores say who the node is, because that may have changed.
-        package var asksAlways = false
-        /// Whether the node's flags say where it listens, as `-cluster` does. Otherwise the cluster decides.
-        package var keepsAddress = false
         /// `-replication-port` and `-advertise-replication`, for the log line with the command that adds this node.
         package var port: Int
         package var advertised: HostPort?
+        /// For a node that may found its cluster, because it has a ``FoundersFile``.
+        package var bootstrapWithout: [HostPort] = []
 
         package init(members: [HostPort], port: Int, advertised: HostPort? = nil) {
             self.members = members
@@ -130,22 +128,6 @@ package struct NodeSettings: Sendable {
         }
         let namesOtherHost: Bool = addresses.compactMap(\.self).contains { !$0.host.isEmpty && !$0.isLoopback }
         return !namesOtherHost && !isInContainer && apiCredentials?.current.requiresClientCertificates != true
-    }
-
-    /// Makes the node ask these members for its identity before it relies on anything else. Used when an earlier run
-    /// learned that the node is, or was, a member of a cluster.
-    package mutating func requireIdentityCheck(_ members: [HostPort]) {
-        guard !members.isEmpty, let replication else { return }
-        var join =
-            switch replication.start {
-            case .joining(let join): join
-            case .bootstrap(let founders):
-                Join(members: [], port: founders.port, advertised: founders.advertised)
-            }
-        if case .bootstrap = replication.start { join.keepsAddress = true }
-        join.members = members
-        join.asksAlways = true
-        self.replication!.start = .joining(join)
     }
 
     /// Longer than a request may wait in the node, first for a leader and then for a majority.

@@ -66,46 +66,11 @@ package struct OpenedStores {
     }
 
     /// The newest configuration in the stores, committed or not.
-    package var configuration: Configuration? { recovered.state.configurations.last?.configuration }
+    private var configuration: Configuration? { recovered.state.configurations.last?.configuration }
 
-    /// `settings`, with the `-node-id` that the cluster knows. If the log shows that the node was removed, the node
-    /// asks the remaining members for its identity, because it may have been re-added under a new member id.
-    package func settingsToStart(_ settings: NodeSettings) -> NodeSettings {
-        guard let configuration, let nodeName = settings.replication?.nodeName else { return settings }
-        var settings = settings
-        settings.replication!.nodeName = recordedName(insteadOf: nodeName, in: configuration)
-        guard let replication = settings.replication, case .bootstrap = replication.start else { return settings }
-        let mayBeListed = configuration.members.contains { member in
-            // The name of a founder that the bootstrap skipped is not known yet.
-            member.store == identity.id || ["", replication.nodeName].contains(member.nodeName)
-                || member.address == Member.loneAddress
-        }
-        if !mayBeListed { settings.requireIdentityCheck(OwnMember.peers(configuration.members).map(\.address)) }
-        return settings
-    }
+    package var store: StoreID { identity.id }
 
-    /// The name that `configuration` records for this store, if that is `nodeName` plus quotes or a comment. Earlier
-    /// versions parsed those as part of the name in a flags file.
-    private func recordedName(insteadOf nodeName: String, in configuration: Configuration) -> String {
-        guard let known = configuration.members.first(where: { $0.store == identity.id })?.nodeName else {
-            return nodeName
-        }
-        let words = known.prefix(while: { $0 != "#" }).split(separator: " ")
-        let isMeant = words.count == 1 && [nodeName, "\"\(nodeName)\"", "'\(nodeName)'"].contains(String(words[0]))
-        return isMeant ? known : nodeName
-    }
-
-    /// The request to send to the cluster before the node can start; nil if its stores or flags identify it.
-    ///
-    /// A node must ask again if it stopped before its log reached the entry that added it.
-    package func joinRequest(_ settings: NodeSettings) throws(StartError) -> JoinRequest? {
-        guard let replication = settings.replication, case .joining(let join) = replication.start else { return nil }
-        if !join.asksAlways, let configuration,
-            try StoredIdentity.member(of: identity.id, replication.nodeName, isReplicated: true, in: configuration)
-                != nil
-        {
-            return nil
-        }
-        return JoinRequest(store: identity.id, nodeName: replication.nodeName)
+    package func planner(_ settings: NodeSettings) -> StartPlanner {
+        StartPlanner(settings.replication, store: store, stored: configuration)
     }
 }

@@ -17,6 +17,7 @@ package struct Coverage: Sendable {
         case voteLost = "vote or term lost in crash"
         case tornTail = "torn tail recovered"
         case restarts
+        case joinReplies = "identities learned from a member"
         case cleanStops = "clean stops"
         case diskErrors = "node stopped by a disk error"
         case pageCacheKept = "page cache kept after a disk error"

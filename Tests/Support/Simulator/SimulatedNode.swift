@@ -1,4 +1,5 @@
 import Logging
+import VikDB
 import VikNode
 import VikPlatform
 import VikService
@@ -21,8 +22,13 @@ package final class SimulatedNode {
     var hasRun = false
     /// Replaces the founders' addresses in this node's `-cluster`, which a restore can leave outdated.
     var listedFounders: [String]?
-    /// The address of its next process, whatever its log says, as with `-new-addresses`.
-    var nextAddress: String?
+    /// `-new-addresses`
+    var addressChanges = AddressChanges()
+    /// What its last process has passed on to the next.
+    var membersToAsk: [HostPort] = []
+    /// The reply for which its start has waited, and the number of that start.
+    var joinReply: JoinedMember?
+    var startAttempt = 0
     /// It runs at an address that nobody has added, and no operator corrects that.
     var isClone = false
     var disk = MemoryFileSystem()
@@ -127,7 +133,9 @@ final class SimulatedProcess {
     unowned let node: SimulatedNode
     /// Where it listens, for as long as it runs.
     let address: String
-    private let identity: MemberIdentity
+    let own: OwnMember
+    let identity: MemberIdentity
+    var checksIdentityFrom: UInt64 = 0
     let log: LogStore
     let engine: Engine
     let executor = SimulatedExecutor()
@@ -176,24 +184,20 @@ final class SimulatedProcess {
     var promisedOutcomes: [LogIndex: LeaseOutcome] = [:]
 
     init(
-        number: Int, node: SimulatedNode, address: String, stores: StoreIdentity, recovered: RecoveredNode,
-        hasRootToken: Bool, cluster: [String], bootstrapWithout: [String], joined: Configuration?,
-        peers: [MemberID: String],
+        number: Int, node: SimulatedNode, as own: OwnMember, _ flags: NodeSettings.Replication, stores: StoreIdentity,
+        recovered: RecoveredNode, hasRootToken: Bool,
         options: NodeOptions, seed: UInt64, clock: @escaping () -> MonotonicInstant, wallClock: (() -> UnixTime)?
     ) {
         self.number = number
         self.node = node
-        self.address = address
-        firstPeers = peers
+        self.own = own
+        address = own.address!.description
+        firstPeers = Dictionary(uniqueKeysWithValues: own.peers.map { ($0.member, $0.address.description) })
         log = recovered.log
         engine = recovered.engine
-        var member = MemberIdentity(
-            id: node.member, store: stores.id, nodeName: node.nodeName, address: try! HostPort.parse(address),
-            apiAddress: APIAddress("\(node.nodeName):8080"))
-        member.hasRootToken = hasRootToken
-        identity = member
-        let identity = NodeIdentity(
-            member, cluster: cluster, bootstrapWithout: bootstrapWithout, joined: joined)
+        let identity = own.identity(
+            flags, store: stores.id, apiAddress: APIAddress("\(node.nodeName):8080"), hasRootToken: hasRootToken)
+        self.identity = identity.member
         var status = NodeStatus(isReplicated: true, nodeID: node.nodeName)
         status.memberID = node.member
         status.peerSecurity = .secret
@@ -211,6 +215,8 @@ final class SimulatedProcess {
         seenApplied = shell.applied
         shell.onEarlyReply = earlyReplies.append
     }
+
+    func listens(at dialled: String) -> Bool { dialled == address }
 
     func takeMessages() -> [(message: Message, member: MemberID)] {
         sender.takeAll()

@@ -1,4 +1,5 @@
 import NIOCore
+import VikDB
 import VikNode
 import VikPlatform
 import VikTestSupport
@@ -37,14 +38,19 @@ extension Simulation {
     }
 
     /// An installed node without the file joins. Only a lost disk may leave it with neither the file nor an entry.
-    func readFoundersFile(of node: SimulatedNode, hasEntries: Bool) throws(StorageError) {
-        guard node.isInstalled else { return }
-        if try foundersFile(on: node.disk).read() != nil {
+    func readFoundersFile(of node: SimulatedNode, hasEntries: Bool) throws(StorageError) -> StartPlanner.FounderList? {
+        guard node.isInstalled else { return nil }
+        let file = foundersFile(on: node.disk)
+        if let text = try file.read() {
             if node.claims.hasRemovedFounders { fail("\(node.nodeName) can found a cluster again") }
-        } else if !hasEntries {
+            let addresses = text.dropLast().split(separator: ",").map { try! HostPort.parse(String($0)) }
+            return StartPlanner.FounderList(path: file.path, addresses: addresses)
+        }
+        if !hasEntries {
             if node.isFounder, !node.hasLostDisk { fail("\(node.nodeName) has lost its right to found the cluster") }
             node.isFounder = false
         }
+        return nil
     }
 
     func scheduleFoundersRemoval(by process: SimulatedProcess) {

@@ -87,11 +87,11 @@ extension Simulation {
     /// A peer has refused the address of a process. If its move was left unfinished, the operator now finishes it.
     func noteRefusedAddress(of process: SimulatedProcess) {
         let node = process.node
-        guard !node.isClone, !node.isFormer, node.nextAddress == nil,
+        guard !node.isClone, !node.isFormer, node.addressChanges.isEmpty,
             let recorded = oracle.configuration?.member(node.member)?.address, recorded != process.address
         else { return }
         trace.note(21, UInt64(node.position), text: "\(node.nodeName) is brought to \(recorded)")
-        node.nextAddress = recorded
+        node.addressChanges = AddressChanges(from: process.address, to: recorded)
         at(process, after: draw(10_000...200_000)) { [unowned self] in crash(node, restartAfter: draw(10_000...100_000))
         }
     }
@@ -99,7 +99,7 @@ extension Simulation {
     /// Starts a stopped node at another address. To its peers that is a clone of a machine that is off.
     package func startAsClone(_ node: SimulatedNode, at address: String) {
         node.isClone = true
-        node.nextAddress = address
+        node.addressChanges = AddressChanges(from: node.address, to: address)
         restart(node.position)
     }
 
@@ -177,6 +177,8 @@ extension Simulation {
         node.hasLostDisk = false
         node.isFounder = false
         node.isFormer = false
+        node.addressChanges = AddressChanges()
+        node.membersToAsk = []
         node.member = .none
         // It may have been added again meanwhile.
         if let member = oracle.configuration?.members.first(where: { $0.nodeName == node.nodeName }) {
@@ -184,5 +186,11 @@ extension Simulation {
             node.member = member.id
             schedule(after: draw(1_000...300_000)) { [unowned self] in start(node) }
         }
+    }
+}
+
+extension AddressChanges {
+    init(from old: String, to new: String) {
+        self.init([(try! HostPort.parse(old), try! HostPort.parse(new))])
     }
 }

@@ -219,7 +219,7 @@ extension Simulation {
                 coverage[.acquaintances] += 1
                 return nil
             }
-            verifyOwnIdentity(target)
+            if target.shell.cluster == .zero { verifyOwnIdentity(target, after: hello) }
         default: break
         }
         guard let reply = handshake.reply(for: decision) else { return nil }
@@ -243,21 +243,7 @@ extension Simulation {
         case .unknownToPeer:
             coverage[.unknownToPeer] += 1
             arrive(.peer(.unknownToPeer(reply)), at: process)
-            if process.shell.cluster == .zero { verifyOwnIdentity(process) }
-        }
-    }
-
-    /// A founder with an empty store has heard from an unknown cluster. It asks that cluster for its identity, and
-    /// restarts if it is a member.
-    private func verifyOwnIdentity(_ process: SimulatedProcess) {
-        let node = process.node
-        guard node.isFounder, !node.isFormer else { return }
-        at(process, after: draw(1_000...50_000)) { [unowned self] in
-            guard process.shell.cluster == .zero, leaderPosition != nil,
-                oracle.configuration?.member(node.member) != nil
-            else { return }
-            node.isFounder = false
-            crash(node, restartAfter: draw(1_000...10_000))
+            verifyOwnIdentity(process, after: reply)
         }
     }
 

@@ -1,3 +1,4 @@
+import VikDB
 import VikNode
 import VikPlatform
 import VikStorage
@@ -41,22 +42,21 @@ extension Simulation {
                 if recovered.state.lastIndex > recovered.engine.appliedIndex { coverage[.logReplayed] += 1 }
             }
             checkRecovered(recovered, of: node, stores.id)
-            try readFoundersFile(of: node, hasEntries: recovered.state.lastIndex > 0)
             node.store = stores.id
+            guard let own = try identify(node, store: stores.id, recovered) else {
+                // The next attempt opens the stores again.
+                node.disk = node.disk.copy()
+                return
+            }
             let isForgetful = profile.http != nil && node.position == 0
             let process = SimulatedProcess(
-                number: makeProcessNumber(), node: node, address: address(of: node, recovered), stores: stores,
+                number: makeProcessNumber(), node: node, as: own, flags(of: node), stores: stores,
                 recovered: recovered, hasRootToken: node.position == 0 && profile.http?.hasRootToken == true,
-                cluster: node.isFounder ? node.listedFounders ?? cluster : [],
-                // Once the cluster exists, the operator removes the flag.
-                bootstrapWithout: oracle.committedIndex > 0
-                    ? [] : profile.founders[node.position]?.without.map { nodes[$0].address } ?? [],
-                joined: joined(node, recovered),
-                peers: firstPeers(of: node, recovered),
                 options: isForgetful ? hostility.nodeOptions.withoutHistory : hostility.nodeOptions,
                 seed: random.next(),
                 clock: makeClock(), wallClock: profile.http == nil ? nil : makeWallClock())
             node.process = process
+            node.addressChanges = AddressChanges()
             node.hasRun = true
             if node.isFormer {
                 process.successorRepliesAt = now + draw(0...900_000)
@@ -81,25 +81,6 @@ extension Simulation {
         } catch {
             if !noticeOlderLog(of: node, error) { fail("\(node.nodeName) cannot open its stores: \(error)") }
         }
-    }
-
-    /// The configuration that a member returns when the node asks for its identity.
-    private func joined(_ node: SimulatedNode, _ recovered: RecoveredNode) -> Configuration? {
-        node.isFounder || !recovered.state.configurations.isEmpty ? nil : oracle.configuration
-    }
-
-    private func firstPeers(of node: SimulatedNode, _ recovered: RecoveredNode) -> [MemberID: String] {
-        let known = recovered.state.configurations.last?.configuration ?? joined(node, recovered)
-        let founders = node.listedFounders ?? cluster
-        let pairs = known?.members.map { ($0.id, $0.address) } ?? founders.map { (.founder(address: $0), $0) }
-        return Dictionary(uniqueKeysWithValues: pairs)
-    }
-
-    /// Unless it is given one, the node's address in the newest configuration that it knows.
-    private func address(of node: SimulatedNode, _ recovered: RecoveredNode) -> String {
-        if let address = node.nextAddress.take() { return address }
-        let known = recovered.state.configurations.last?.configuration ?? joined(node, recovered)
-        return known?.member(node.member)?.address ?? node.address
     }
 
     func open(_ node: SimulatedNode) throws(StorageError) -> RecoveredNode {
@@ -159,6 +140,10 @@ extension Simulation {
     /// Delivers an input to the node's loop. Inputs that arrive before the next turn are handled together.
     func arrive(_ input: NodeInput, at process: SimulatedProcess) {
         process.inputs.append(input)
+        scheduleTurn(of: process)
+    }
+
+    func scheduleTurn(of process: SimulatedProcess) {
         guard !process.isTurnDue else { return }
         process.isTurnDue = true
         at(process, after: draw(0...60)) { [unowned self] in turn(process) }

@@ -37,7 +37,6 @@ enum NodeProgram {
             hostCheck = CertificateHostCheck(flags.main, credentials.api, logger: logger)
             reloading = Reloading(credentials.files, logger: logger) { [hostCheck] in hostCheck.fileReloaded($0) }
             var settings = flags.settings(credentials)
-            settings.requireIdentityCheck(SelfRestart.membersToAsk)
             let descriptors = DescriptorLimit.raised()
             settings.gateway.maxConnections = try descriptors.connections(
                 wanted: flags.limits.maxConnections, httpThreads: settings.httpThreads, logger: logger)
@@ -121,39 +120,51 @@ enum NodeProgram {
         let stores = try signals.endingWhile { () throws(StartError) in
             try OpenedStores.open(settings, logger: logger)
         }
-        var settings = stores.settingsToStart(settings)
-        if stores.configuration == nil { try founding?.apply(to: &settings, logger: logger) }
+        var planner: StartPlanner = stores.planner(settings)
+        planner.founders = founding?.founders
+        planner.membersToAsk = SelfRestart.membersToAsk
         let api = try signals.endingWhile { () throws(StartError) in try ClientAPI.bind(settings, logger: logger) }
-        var joined: JoinedMember?
-        if let request = try stores.joinRequest(settings) {
-            api.serve(WaitingNode(nodeName: request.nodeName), announcedAs: nil)
-            manager?.serves { (true, false, "waiting until the cluster knows this node") }
-            joined = join(settings, request, signals, logger) {
-                reloading.ask()
-                api.auditLog?.reopen()
+        var reply: JoinedMember?
+        while true {
+            switch try signals.endingWhile({ [planner, reply] () throws(StartError) in try planner.plan(reply: reply) })
+            {
+            case .ask(let question):
+                api.serve(WaitingNode(nodeName: question.nodeName), announcedAs: nil)
+                manager?.serves { (true, false, "waiting until the cluster knows this node") }
+                reply = join(question, settings, store: stores.store, signals, logger) {
+                    reloading.ask()
+                    api.auditLog?.reopen()
+                }
+                if reply == nil { return nil }
+            case .standalone(let own), .found(let own), .resume(let own):
+                let serving = OneTimeEvent()
+                return try signals.endingWhile(until: serving) { () throws(StartError) in
+                    try Node.start(
+                        settings, as: own, stores: stores, api: api, logger: logger, whenReplaced: whenReplaced,
+                        beforeServing: { serving.signal() })
+                }
             }
-            if joined == nil { return nil }
-        }
-        let serving = OneTimeEvent()
-        return try signals.endingWhile(until: serving) { () throws(StartError) in
-            try Node.start(
-                settings, stores: stores, api: api, joined: joined, logger: logger, whenReplaced: whenReplaced,
-                beforeServing: { serving.signal() })
         }
     }
 
     /// Asks the cluster for this node's member id until it gets one; returns nil if a signal comes first.
     private static func join(
-        _ settings: NodeSettings, _ request: JoinRequest, _ signals: TerminationSignals, _ logger: Logger,
+        _ question: JoinQuestion, _ settings: NodeSettings, store: StoreID, _ signals: TerminationSignals,
+        _ logger: Logger,
         whenHungUp: () -> Void
     ) -> JoinedMember? {
-        guard let replication = settings.replication, case .joining(let join) = replication.start else {
-            preconditionFailure("only a node with -join has a join request")
+        if question.mayLackDisk {
+            logger.notice(
+                """
+                this node has no data, and serves nothing until it has joined its cluster. If it had data, check that \
+                its disk is mounted; see docs/disaster-recovery.md
+                """)
         }
+        let request = JoinRequest(store: store, nodeName: question.nodeName)
         var options = TransportOptions(seed: .random(in: .min ... .max))
-        options.credentials = replication.credentials
+        options.credentials = settings.replication?.credentials
         let answer = Mutex<JoinedMember?>(nil)
-        let joining = Joining(join, request, options: options, logger: logger) { joined in
+        let joining = Joining(question, request, options: options, logger: logger) { joined in
             answer.withLock { $0 = joined }
             signals.end()
         }

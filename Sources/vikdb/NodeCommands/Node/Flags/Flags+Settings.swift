@@ -104,7 +104,9 @@ extension Flags {
         let advertised = replication.advertiseReplication
         let start: NodeSettings.Start
         if let members = main.join {
-            start = .joining(NodeSettings.Join(members: members, port: port, advertised: advertised))
+            var join = NodeSettings.Join(members: members, port: port, advertised: advertised)
+            join.bootstrapWithout = Array(replication.bootstrapWithout.joined())
+            start = .joining(join)
         } else {
             var founders = NodeSettings.Founders(cluster: main.cluster!, port: port, advertised: advertised)
             founders.bootstrapWithout = Array(replication.bootstrapWithout.joined())

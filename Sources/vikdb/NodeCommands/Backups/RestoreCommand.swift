@@ -3,6 +3,7 @@ import VikClientCommands
 import VikCommandLine
 import VikPlatform
 import VikRecovery
+import VikStorage
 import VikWire
 
 /// `vikdb restore`: creates the stores of a new cluster from a backup.

@@ -148,8 +148,8 @@ extension ProcessTests {
             try empty.waitUntilReady()
         }
 
-        /// The only survivor of three continues alone, and rejects the others when they return.
-        @Test func survivorRecoversFromALostMajorityAndRejectsOldMembers() throws {
+        /// The only survivor of three continues alone, and the others retire when they return.
+        @Test func survivorRecoversFromALostMajorityAndRetiresOldMembers() throws {
             let world = try World()
             let nodes = world.cluster.nodes
             let members = try nodes[0].members()
@@ -159,14 +159,18 @@ extension ProcessTests {
                 return answer?.status == 200 ? () : nil
             }
             defer { extendLifetime(world) }
-            let recover = ["recover", nodes[0].directory, "-yes-i-lose-what-others-have"]
+            let recover = [
+                "recover", nodes[0].directory, "-no-archive", "-lost", "node2,node3", "-yes-i-lose-what-others-have",
+            ]
+            let short = try Finished(Program.vikdb, ["recover", nodes[0].directory])
+            #expect(short.exit == .code(64) && short.errors.contains("-lost node2,node3 -no-archive"))
             let rejected = try Finished(Program.vikdb, recover)
             #expect(rejected.exit != .code(0) && rejected.errors.contains("is locked"), "\(rejected.errors)")
             nodes[0].signal(SIGTERM)
             #expect(try nodes[0].waitForExit() == .code(0))
             // The remaining nodes are still a majority.
             let early = try Finished(Program.vikdb, recover)
-            #expect(early.exit != .code(0) && early.errors.contains("that is a majority"), "\(early.errors)")
+            #expect(early.exit != .code(0) && early.errors.contains("majority"), "\(early.errors)")
             for node in nodes[1...] { node.kill() }
             let run = try Finished(Program.vikdb, recover)
             #expect(run.exit == .code(0), "\(run.errors)")
@@ -176,14 +180,8 @@ extension ProcessTests {
             #expect(try client.request("GET", "/kv/a2V0").json().value == "eA==")
             #expect(try client.request("PUT", "/kv/a2V0", body: #"{"value":"eQ=="}"#).status == 200)
             for node in nodes[1...] { try node.start() }
-            try poll(for: "both sides to say why; \(nodes[0].log)") {
-                let rejections = nodes[0].log.components(separatedBy: "belongs to another cluster").count - 1
-                return rejections >= 2 && nodes[1].log.contains("belongs to another cluster") ? () : nil
-            }
+            for node in nodes[1...] { #expect(try node.waitForExit() != .code(0) && node.log.contains("retires")) }
             #expect(try client.request("GET", "/kv/a2V0").json().value == "eQ==")
-            // They are a majority of the old cluster, whose data now diverges.
-            _ = try world.cluster.waitForLeader(among: Array(nodes[1...]))
-            #expect(try nodes[1].client().request("GET", "/kv/a2V0").json().value == "eA==")
             // With empty directories they would bootstrap another cluster, but the survivor tells them about its own.
             // They join it regardless of their flags.
             for node in nodes[1...] {

@@ -18,7 +18,7 @@ extension ProcessTests {
             #expect(try run("restore \(backup) \(flags)", "").exit == .code(0))
             for command in [
                 "check \(flags)", "check -json \(flags)", "dump wal/hard-state", "dump \(backup)", "export \(backup)",
-                "backup -verify \(backup)", "recover \(flags)",
+                "backup -verify \(backup)", "recover -no-archive \(flags)",
                 "restore \(backup) -wal-path a/wal -sstable-dir a/tables",
                 "certs localhost -dir certs", "version", "version -json", "-version", "-help", "dump -help",
             ] {

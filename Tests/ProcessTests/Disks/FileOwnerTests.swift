@@ -79,7 +79,8 @@ extension ProcessTests {
             try succeed(
                 """
                 vikdb restore file -cluster \(cluster) -data-dir node% && mv node1 service/data &&
-                chown -R \(Self.user):\(Self.user) service && vikdb recover service/data -yes-i-lose-what-others-have
+                chown -R \(Self.user):\(Self.user) service &&
+                vikdb recover service/data -no-archive -lost 127.0.0.1:\(ports[1]),127.0.0.1:\(ports[2]) -yes-i-lose-what-others-have
                 """)
             try expectServiceToRead(
                 "-data-dir service/data -node-id node1 -cluster \(cluster) -replication-port \(ports[0])")

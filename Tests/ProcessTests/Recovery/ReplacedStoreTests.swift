@@ -274,7 +274,12 @@ extension ProcessTests {
             #expect(holder.log.contains("is quarantined"), "\(holder.log)")
             let check = try Finished(Program.vikdb, ["check", holder.directory])
             #expect(check.exit == .code(0) && check.output.contains("quarantine says why"), "\(check.output)")
-            let recovery = try Finished(Program.vikdb, ["recover", holder.directory, "-yes-i-lose-what-others-have"])
+            let recovery = try Finished(
+                Program.vikdb,
+                [
+                    "recover", holder.directory, "-no-archive", "-lost", "\(restored.nodeName),\(third.nodeName)",
+                    "-yes-i-lose-what-others-have",
+                ])
             try #require(recovery.exit == .code(0), "\(recovery.errors)")
             try holder.start()
             try holder.waitUntilReady()

@@ -125,9 +125,9 @@ extension ProcessTests {
                 """
                 vikdb backup backup.vik -timeout 60s
                 vikdb restore backup.vik -cluster \(addresses.joined(separator: ",")) -data-dir restored/%
-                vikdb recover restored/1 -yes-i-lose-what-others-have
+                vikdb recover restored/1 -no-archive -lost \(addresses[1]),\(addresses[2]) -yes-i-lose-what-others-have
                 """)
-            #expect(run.output.contains("\(addresses[0]) is the only member"), "\(run.output)\(run.errors)")
+            #expect(run.output.contains("\(addresses[0]) will become the only member"), "\(run.output)\(run.errors)")
         }
 
         @Test func reinstalledNodesDoNotStartANewCluster() throws {
@@ -167,7 +167,8 @@ extension ProcessTests {
             // A linearizable read makes sure that node1 has the access tokens.
             try setup.administer("scan -endpoints https://127.0.0.1:\(setup.apiPort)")
             for number in 1...3 { setup.kill("node\(number)") }
-            try setup.succeed("vikdb recover node1/data -yes-i-lose-what-others-have")
+            try setup.succeed(
+                "vikdb recover -config node1/vikdb.conf -no-archive -lost node2,node3 -yes-i-lose-what-others-have")
             try setup.start("node1")
             #expect(try setup.finish().errors.contains("tolerates no failure"))
 
@@ -190,8 +191,13 @@ extension ProcessTests {
             try setup.finish()
             try waitForReads(at: 1...3)
             for number in 1...3 { setup.kill("node\(number)") }
-            try setup.succeed("vikdb recover node1/data -yes-i-lose-what-others-have")
-            try setup.start("node1", "node2", "node3")
+            try setup.succeed(
+                "vikdb recover -config node1/vikdb.conf -no-archive -lost node2,node3 -yes-i-lose-what-others-have")
+            // The old members find nobody at their first dial, and then no longer have that member.
+            try setup.start("node2", "node3")
+            try setup.administer("remove node1 -timeout 60 -endpoints https://127.0.0.2:\(setup.apiPort)")
+            try waitForReads(at: 2...3)
+            try setup.start("node1")
             try waitForReads(at: 1...3)
 
             let before = try setup.fingerprint(of: "prod")

@@ -29,9 +29,7 @@ struct RecoverCommand: Subcommand {
             The old members shut down when they find the new cluster at a member's address. So never practise on a \
             copy of production; docs/backups.md describes a safe drill.
 
-            Without -lost, -archive, -no-archive and -config, the command contacts no other node. It compares only the \
-            directories that you name, by default ./data, and recovers from a single one. The old members then do not \
-            shut down by themselves, so keep them off. docs/disaster-recovery.md has the steps.
+            docs/disaster-recovery.md has the steps.
             """)
 
     @Argument(
@@ -51,26 +49,19 @@ struct RecoverCommand: Subcommand {
     private static let phrase = "lose what others have"
 
     func validate() throws {
+        guard recovery.isGiven else {
+            throw ValidationError(
+                "name the lost members and the archive, as in: vikdb recover DIRECTORY -lost node2,node3 -no-archive")
+        }
         let nodeCount = directories.count + (named.store == nil ? 0 : 1) + (recovery.config == nil ? 0 : 1)
-        guard recovery.isGiven, nodeCount > 1 else { return }
+        guard nodeCount > 1 else { return }
         throw ValidationError("name one node, by its directory or by -config; the others are asked over the network")
     }
 
     func execute() -> Int32 {
         CommandFailure.report(as: "recover") { () throws(CommandFailure) in
             let confirm = { () throws(CommandFailure) in try self.confirm() }
-            guard !recovery.isGiven else {
-                let prompt = isConfirmed ? nil : confirm
-                return try run(ClusterRecovery(target(), recovery, above: succession.floor, confirm: prompt))
-            }
-            let isGiven = named.store != nil || !directories.isEmpty
-            if !isGiven, access("./data", F_OK) != 0, errno == ENOENT {
-                throw CommandFailure(
-                    "there is no ./data. Name a directory or, for the installed node, give -archive or -no-archive",
-                    status: 2)
-            }
-            let stores = try (isGiven ? directories : ["./data"]).map(Self.store) + [named.store].compactMap { $0 }
-            try UnfencedRecovery.run(stores, above: succession.floor, confirm: confirm)
+            try run(ClusterRecovery(target(), recovery, above: succession.floor, confirm: isConfirmed ? nil : confirm))
         }
     }
 
@@ -118,7 +109,6 @@ struct RecoverCommand: Subcommand {
     }
 
     private func confirm() throws(CommandFailure) {
-        guard !isConfirmed else { return }
         guard isatty(STDIN_FILENO) == 1 else {
             throw CommandFailure(
                 "this cannot be undone: run it in a terminal, or with -yes-i-lose-what-others-have", status: 2)
@@ -159,7 +149,6 @@ struct RecoveryFlags: ParsableArguments {
 
     func validate() throws {
         if hasNoArchive, !archives.isEmpty { throw ValidationError("-archive and -no-archive contradict each other") }
-        if origin != nil, !isGiven { throw ValidationError("-from needs -archive") }
         if archives.contains("-") { throw ValidationError("-archive is read several times: save it in a file first") }
     }
 }

@@ -302,7 +302,7 @@ extension Message {
         case .snapshotReply(let reply): "snapshot \(reply.outcome) term \(reply.term)"
         case .timeoutNow(let message): "campaign! term \(message.term)"
         case .storeVerdict(let verdict): "\(verdict.finding) term \(verdict.term)"
-        case .forwardedWrite, .forwardedReply, .peerRequest, .peerReply: "not for the core"
+        case .forwardedWrite, .forwardedReply, .peerRequest, .peerReply, .labelRequest, .labelReply: "not for the core"
         }
     }
 }

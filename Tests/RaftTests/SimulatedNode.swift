@@ -148,7 +148,8 @@ struct SimulatedNode {
             if case .installed(let index) = reply.outcome, index > disk.lastIndex {
                 return "a snapshot that is not durable"
             }
-        case .readIndexRequest, .forwardedWrite, .forwardedReply, .peerRequest, .peerReply: break
+        case .readIndexRequest, .forwardedWrite, .forwardedReply, .peerRequest, .peerReply, .labelRequest, .labelReply:
+            break
         case .voteReply, .append, .heartbeat, .heartbeatReply, .readIndexReply, .snapshotOffer, .snapshotChunk,
             .snapshotEnd, .timeoutNow, .storeVerdict:
             if disk.hardState.term < outgoing.message.term { return "a term that is not durable" }

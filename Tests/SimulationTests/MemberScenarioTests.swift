@@ -64,7 +64,9 @@ extension ScenarioTests {
 
     /// A member changes its address while a voter is down; then only those two are left, and the voter dials the old
     /// address.
-    @Test(arguments: 1...6 as ClosedRange<UInt64>) func voterThatMissedAMove(seed: UInt64) throws {
+    @Test(arguments: 1...6 as ClosedRange<UInt64>) func voterThatMissedAMoveAndFindsNobodyNeedsNewAddresses(
+        seed: UInt64
+    ) throws {
         let simulation = cluster(3, seed: seed)
         let leader = try #require(simulation.startCluster())
         let peers = others(simulation, than: leader)
@@ -73,7 +75,7 @@ extension ScenarioTests {
         #expect(isWritten(simulation.awaitOutcome(of: simulation.put("k", at: leader))))
         simulation.run(for: Self.electionTime)
         simulation.crash(away, restartAfter: nil)
-        simulation.move(moving, askedAt: leader)
+        let address = simulation.move(moving, .otherMachine, askedAt: leader)
         #expect(simulation.run(within: 5_000_000) { simulation.coverage[.membersMoved] == 1 })
         // Until it is back, the leader is alone.
         simulation.run(for: 5 * Self.electionTime)
@@ -82,7 +84,10 @@ extension ScenarioTests {
         simulation.run(for: Self.electionTime)
         simulation.crash(simulation.nodes[leader], restartAfter: nil)
         simulation.restart(away.position)
-        // A leader that lost its majority has stepped down by then.
+        // Nobody is left who could tell the moved member from a clone.
+        #expect(simulation.awaitLeader(within: 10 * Self.electionTime) == nil)
+        simulation.crash(away, restartAfter: nil)
+        simulation.start(away, changing: moving.replicationAddress, to: address)
         simulation.run(for: 5 * Self.electionTime)
         let new = try #require(simulation.awaitLeader(), "\(simulation.violation ?? "no leader")")
         #expect(isWritten(simulation.awaitOutcome(of: simulation.put("k", at: new))))

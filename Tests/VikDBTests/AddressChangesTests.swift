@@ -1,5 +1,7 @@
+import Foundation
 import Testing
 import VikNode
+import VikTestSupport
 import VikWire
 
 /// `-new-addresses`, which may stay on the command line for years.
@@ -24,5 +26,18 @@ import VikWire
         // This node itself has the new address, and it is not among the peers.
         let peers = [Self.member(4, at: "a:1")]
         #expect(Self.changes.applied(to: peers, besides: try! HostPort.parse("a2:1")) == peers)
+    }
+
+    @Test func changeThatIsMadeHasNoFurtherEffectUntilItIsLeftOut() throws {
+        var changes = Self.changes
+        changes.noteCommitted(["a2:1", "b:1"], at: 7)
+        let members = [Self.member(1, at: "a:1"), Self.member(2, at: "b:1")]
+        for changes in [changes, Self.changes.resumed(from: changes.record)] {
+            #expect(changes.inEffect(at: 6).applied(to: members).map(\.address) == ["a2:1", "b2:1"])
+            #expect(changes.inEffect(at: 7).applied(to: members).map(\.address) == ["a:1", "b2:1"])
+        }
+        #expect(AddressChanges().resumed(from: changes.record).record.isEmpty)
+        let stored = try String(contentsOf: Fixtures.folder("used-addresses-1/used-addresses"), encoding: .utf8)
+        #expect(Self.changes.resumed(from: stored) == changes)
     }
 }

@@ -123,7 +123,7 @@ import VikWire
     private static func decide(_ start: Case) throws -> String {
         var planner = StartPlanner(start.flags, store: store, stored: start.stored)
         planner.founders = start.file.map { .init(path: "founders", addresses: $0) }
-        planner.membersToAsk = start.membersToAsk
+        planner.restart.membersToAsk = start.membersToAsk
         planner.isLocal = { $0 == "a" }
         func describe(_ verb: String, _ own: OwnMember) -> String {
             "\(verb) \(own.id) \(own.nodeName) at \(own.address?.description ?? "none") \(own.peers.map(\.address))"

@@ -3,8 +3,8 @@ import VikNode
 import VikPlatform
 import VikWire
 
-/// What a node concludes from where a member replies: where a successor can replace it (invariant 54), and whether it
-/// has a move pending (invariant 57).
+/// What a node concludes from where a member replies: where a successor can replace it (invariant 54), and which
+/// address it has (invariant 57).
 struct MemberAddressTests {
     private enum Event {
         case moves(to: String)
@@ -42,46 +42,58 @@ struct MemberAddressTests {
         }
     }
 
-    private enum MoveStep: CaseIterable {
-        case committedMove, uncommittedMove
-        /// The member accepts a dial, and announces the dialled address.
-        case arrival
-        /// The dialled address is a name for the member's old machine.
-        case replyThroughAlias
+    private static func follower() throws -> ShellHarness {
+        let node = try ShellHarness(members: 3, meetsOthers: false)
+        node.connect(2, features: .own)
+        node.step(node.firstAppend, from: 2)
+        node.run(.log, .apply)
+        record(ShellHarness.address(3), in: node)
+        return node
     }
 
-    @Test func addressIsConfirmedOnlyOnceTheMemberHasAnnouncedTheNewestOne() throws {
-        var histories: [[MoveStep]] = [[]]
-        for _ in 0..<4 { histories = histories.flatMap { history in MoveStep.allCases.map { history + [$0] } } }
-        for history in histories {
-            let node = try ShellHarness(members: 3, meetsOthers: false)
-            node.connect(2)
-            node.step(node.firstAppend, from: 2)
-            node.run(.log, .apply)
-            var newest = ShellHarness.address(3)
-            var dialled = newest
-            var expected = false
-            for (number, step) in history.enumerated() {
-                var reply = node.hello(of: 3)
-                switch step {
-                case .committedMove, .uncommittedMove:
-                    // A configuration is appended only once the one before it is committed.
-                    dialled = newest
-                    newest = "machine\(number):7000"
-                    if step == .committedMove { dialled = newest }
-                    Self.record(newest, isCommitted: step == .committedMove, in: node)
-                    expected = false
-                case .arrival:
-                    reply.sender.address = dialled
-                    node.handle(.peer(.peerConnected(reply, at: dialled)))
-                    expected = dialled == newest
-                case .replyThroughAlias:
-                    reply.sender.address = "old:7000"
-                    node.handle(.peer(.peerConnected(reply, at: dialled)))
-                }
-                try #require(node.localHello(to: 3).isPeerAddressConfirmed == expected, "\(history)")
-            }
-        }
+    private static func tell(_ node: ShellHarness, _ address: String, at index: LogIndex, cluster: ClusterID? = nil) {
+        let reply = AddressReply(
+            clusterID: cluster ?? node.configuration.clusterID, configurationIndex: index, lastIndex: index,
+            lastTerm: 1, places: [.init(member: ShellHarness.member(3), address: address)])
+        node.handle(.peer(.addresses(reply)))
+        node.tick()
+    }
+
+    @Test func replyCountsOnlyWhileItIsNewerThanTheLogAndEveryOtherReply() throws {
+        let node = try Self.follower()
+        let index = node.core.lastIndex
+        Self.tell(node, "older:1", at: index - 1)
+        Self.tell(node, "foreign:1", at: index + 9, cluster: ClusterID(high: 77, low: 77))
+        #expect(node.localHello(to: 3).peerAddresses == [ShellHarness.address(3)])
+        Self.tell(node, "newest:1", at: index + 2)
+        Self.tell(node, "newer:1", at: index + 1)
+        #expect(node.localHello(to: 3).peerAddresses == ["newest:1"])
+        for address in ["newer:1", "newest:1", "later:1"] { Self.record(address, in: node) }
+        #expect(node.localHello(to: 3).peerAddresses == ["later:1"])
+    }
+
+    @Test func fetchedAddressNeverCountsForRetiring() throws {
+        let node = try Self.follower()
+        Self.tell(node, "fetched:1", at: node.core.lastIndex + 1)
+        node.handle(.peer(.peerConnected(node.hello(of: 3), at: "fetched:1")))
+        #expect(node.localHello(to: 3).lastPeerAddress == ShellHarness.address(3))
+    }
+
+    @Test func uncommittedMoveCountsOnceTheMemberCallsFromItsNewAddress() throws {
+        let node = try Self.follower()
+        Self.record("new:1", isCommitted: false, in: node)
+        #expect(node.localHello(to: 3).peerAddresses == [ShellHarness.address(3), "new:1"])
+        var hello = node.hello(of: 3)
+        hello.sender.address = "new:1"
+        node.handle(.peer(.peerAccepted(hello)))
+        #expect(!node.localHello(to: 3).admitsPeer(at: ShellHarness.address(3)))
+    }
+
+    @Test func nodeWithoutALeaderAsksNoMemberOfAnEarlierRelease() throws {
+        let node = try Self.follower()
+        node.connect(3, features: HelloFeatures.own.subtracting(.addresses))
+        for _ in 0..<300 { node.tick() }
+        #expect(Set(node.peers.asked) == [ShellHarness.address(2)])
     }
 
     private static func record(_ address: String, isCommitted: Bool = true, in node: ShellHarness) {

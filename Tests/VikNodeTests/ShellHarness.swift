@@ -376,6 +376,8 @@ private final class HeldInbox: NodeInbox {
 /// What the node sent, until the test takes it.
 final class RecordedPeers: PeerSender {
     private var sent: [(message: Message, member: MemberID)] = []
+    /// The addresses that it has asked for their members.
+    var asked: [String] = []
     /// How many it has opened so far.
     private(set) var snapshotConnections = 0
     /// The members that the node rejected, and why.
@@ -383,6 +385,7 @@ final class RecordedPeers: PeerSender {
 
     func send(_ message: Message, to member: MemberID) { sent.append((message, member)) }
     func setPeers(_ members: [Member]) {}
+    func askForAddresses(_ request: AddressRequest, at addresses: [String]) { asked += addresses }
     func openSnapshotConnection(to member: MemberID) { snapshotConnections += 1 }
     func closeSnapshotConnection(to member: MemberID) {}
     func reject(_ member: MemberID, reason: String) { rejected.append((member, reason)) }

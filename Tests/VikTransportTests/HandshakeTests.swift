@@ -44,4 +44,16 @@ struct HandshakeTests {
         if case .unknownToPeer = decision { return }
         Issue.record("\(decision)")
     }
+
+    @Test(arguments: [("db2:8081", true), ("DB2.:8081", true), ("next:8081", true), ("db2:9081", false)])
+    func bothSidesAcceptAMemberOnlyAtItsAddress(announced: String, isAccepted: Bool) throws {
+        let own = try Self.identity(1, at: "db1:8081")
+        var local = LocalHello(clusterID: ClusterID(high: 1, low: 7), state: .entries)
+        let hello = try Self.identity(2, at: announced).hello(to: own.id, on: .control, local)
+        local.peerAddresses = ["db2:8081", "next:8081"]
+        let handshake = Handshake(own, local, received: hello, isFromPeer: true, storeRejection: nil)
+        #expect((handshake.decideAsAcceptor() == .accept) == isAccepted)
+        #expect((handshake.reply(for: handshake.decideAsAcceptor()) != nil) == isAccepted)
+        #expect((handshake.decideAsDialler(of: hello.member, at: "db2:8081", on: .control) == .accept) == isAccepted)
+    }
 }

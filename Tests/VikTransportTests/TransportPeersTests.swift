@@ -105,38 +105,18 @@ import VikWire
         }
     }
 
-    /// A peer that has moved dials this node, whose configuration is still out of date. Its old address is either
-    /// unused or taken by another member.
-    @Test(arguments: [false, true]) func peerThatMovedIsDialledAtItsAnnouncedAddress(isAddressTaken: Bool) async throws
-    {
-        let node = TransportNode(1, logLevel: .notice)
-        let peer = TransportNode(2)
-        let other = TransportNode(3)
-        try await TransportNode.running([node, peer, other]) {
-            let port = Ports.take()
-            try await node.start()
-            try await other.start()
-            try await peer.start(port: port, announcedPort: port)
-            let former = isAddressTaken ? other.port : Ports.take()
-            try await node.setPeers([(peer.member, try HostPort(host: "127.0.0.1", port: former))])
-            try await eventually("attempts at the former address") { node.log.warnings.count >= 2 }
-            #expect(peer.seen.withLock { $0.accepted.isEmpty })
-            try await peer.setPeers([node])
-            try await eventually("both links both ways") {
-                [node, peer].allSatisfy { $0.seen.withLock { $0.up.count == 2 } }
-            }
-            try await node.send([.heartbeat(round: 7)], to: peer.member)
-            try await eventually("an answer") { peer.seen.withLock { $0.messages.count == 1 } }
-            #expect(node.log.warnings.count { $0.contains("the one that it announces") } == 1)
-
-            // Once the configuration names an address, that address is used.
-            let last = TransportNode(2)
-            try await TransportNode.running([last]) {
-                try await last.start()
-                try await last.setPeers([node])
-                try await node.setPeers([last])
-                try await eventually("links there") { last.seen.withLock { $0.accepted.count == 2 } }
-            }
+    @Test func onlyAMemberOfTheSameClusterTellsItsAddresses() async throws {
+        let nodes = [TransportNode(1), TransportNode(2), TransportNode(3)]
+        let cluster = ClusterID(high: 1, low: 1)
+        try await TransportNode.running(nodes) {
+            try await nodes[0].start(clusterID: cluster)
+            try await nodes[1].start(clusterID: ClusterID(high: 2, low: 2))
+            try await nodes[2].start(clusterID: cluster)
+            let addresses = try nodes.dropFirst().map { try $0.address }
+            try await nodes[0].askForAddresses(AddressRequest(clusterID: cluster), at: addresses)
+            try await eventually("the reply") { nodes[0].seen.withLock { !$0.addresses.isEmpty } }
+            #expect(nodes[0].seen.withLock { $0.addresses.map(\.clusterID) } == [cluster])
+            #expect(nodes.allSatisfy { $0.log.warnings.isEmpty })
         }
     }
 

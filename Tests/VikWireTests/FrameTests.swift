@@ -62,7 +62,8 @@ import VikWire
             (.heartbeatReply, 24...30), (.readIndexRequest, 16...16), (.readIndexReply, 24...24),
             (.snapshotOffer, 40...40), (.snapshotChunk, 37...2_097_188), (.snapshotReply, 25...25),
             (.snapshotEnd, 44...44), (.joinRequest, 12...1_024), (.joinReply, 1...8_192), (.timeoutNow, 8...8),
-            (.storeVerdict, 25...25), (.expeditedReply, 10...256),
+            (.storeVerdict, 25...25), (.expeditedReply, 10...256), (.addressRequest, 24...24),
+            (.addressReply, 41...16_384), (.labelRequest, 16...16), (.labelReply, 8...32),
         ] as [(MessageType, ClosedRange<UInt32>)])
     func bodiesHaveTheSizesOfTheDocument(type: MessageType, sizes: ClosedRange<UInt32>) {
         func error(_ length: UInt32) -> WireError? {
@@ -105,14 +106,15 @@ import VikWire
     @Test func eachModeAllowsItsTypesOnly() throws {
         let modes: [FrameDecoder.Mode] = [
             .hello, .helloReply, .joinReply, .authenticationChallenge, .authenticationReply, .authenticationProof,
-            .messages(.control), .messages(.bulk), .messages(.snapshot), .nothing,
+            .messages(.control), .messages(.bulk), .messages(.snapshot), .nothing, .addressReply,
         ]
         for type in UInt8.min...UInt8.max {
             let known = MessageType(rawValue: type)
             for mode in modes {
                 let allowed =
                     switch mode {
-                    case .hello: known == .hello || known == .joinRequest
+                    case .hello: known == .hello || known == .joinRequest || known == .addressRequest
+                    case .addressReply: known == .addressReply
                     case .joinReply: known == .joinReply
                     case .authenticationChallenge: known == .authenticationChallenge
                     case .authenticationReply: known == .authenticationReply
@@ -120,7 +122,8 @@ import VikWire
                     case .helloReply: known == .helloReply
                     case .messages(.control):
                         known != nil
-                            && ((16...23).contains(type) && known != .append || [34, 50, 56, 68].contains(type))
+                            && ((16...23).contains(type) && known != .append
+                                || [34, 50, 56, 57, 58, 68].contains(type))
                     case .messages(.snapshot): [32, 33, 35].contains(type)
                     case .messages(.bulk): known == .append || (64...67).contains(type)
                     case .nothing: false

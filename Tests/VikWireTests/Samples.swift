@@ -111,6 +111,11 @@ enum Samples {
             .readIndexReply(ReadIndexReply(term: 7, context: 0x1122_3344_5566_7788, index: 1002))
         ),
         ("timeout-now", .timeoutNow(TimeoutNow(term: 7))),
+        ("label-request", .labelRequest(LabelRequest(id: 42, index: 1002))),
+        (
+            "label-reply",
+            .labelReply(LabelReply(id: 42, label: EntryLabel(entry: 1002, labelIndex: 990, time: 1_800_000_000)))
+        ),
         ("store-verdict-lost", .storeVerdict(StoreVerdict(term: 7, finding: .lost(1002)))),
         (
             "store-verdict-contradicted",

@@ -8,6 +8,10 @@ package struct NodeIdentity: Sendable {
     /// The configuration that a member sent when this node asked to join; nil if it did not ask.
     package let joined: Configuration?
     let addressChanges: AddressChanges
+    /// `-join` or `-cluster`.
+    package var contacts: [HostPort] = []
+    /// The index of the configuration that has its address, if an earlier process has learned that from another member.
+    package var movedAt: LogIndex = 0
 
     /// - Parameters:
     ///   - cluster: all entries of `-cluster`, including this node's own, if it may have to bootstrap the cluster.
@@ -31,8 +35,8 @@ package struct NodeIdentity: Sendable {
     package var isReplicated: Bool { member.address != nil }
 
     /// Changes that the log does not record yet: the address of a formerly standalone node, and changed addresses.
-    func relocations(in configuration: Configuration) -> [Relocation] {
-        zip(configuration.members, addressChanges.applied(to: configuration.members)).compactMap { known, present in
+    func relocations(in configuration: Configuration, by changes: AddressChanges) -> [Relocation] {
+        zip(configuration.members, changes.applied(to: configuration.members)).compactMap { known, present in
             if known.id == member.id, known.address == Member.loneAddress {
                 return member.address.map {
                     Relocation(member: known.id, nodeName: member.nodeName, address: $0.description)

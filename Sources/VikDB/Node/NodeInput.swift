@@ -57,6 +57,9 @@ package enum PeerEvent: Sendable {
     case linksChanged([PeerLinks])
     /// A node of this cluster connected, but the log does not name it. It may have joined while this node was offline.
     indirect case acquainted(Hello)
+    /// A member has dialled from another address than its own.
+    indirect case addressRejected(Hello)
+    indirect case addresses(AddressReply)
     /// The snapshot connection to a member is open, or broke and is dialled again.
     case snapshotConnected(MemberID)
     case snapshotDisconnected(MemberID)
@@ -96,6 +99,8 @@ package enum JobResult: Sendable {
     case historyExtent(HistoryExtent?)
     /// A lower bound of ``NodeStatus/recentIndex``.
     case recentIndex(LogIndex)
+    /// The fetch lane looked up a time label for a member, which may be this one.
+    indirect case label(LabelReply, MemberID)
     /// The fetch lane looked for a write that is not archived.
     indirect case archiveScan(ArchiveScan)
     /// The fetch lane fetched old entries for a follower.
@@ -145,6 +150,8 @@ package protocol PeerSender: AnyObject {
     /// Replaces the list of the other members and their addresses. Nodes that are not in it are neither dialled nor
     /// accepted.
     func setPeers(_ members: [Member])
+    /// Each reply arrives as ``PeerEvent/addresses(_:)``.
+    func askForAddresses(_ request: AddressRequest, at addresses: [String])
     /// Opens the snapshot connection to a peer, and dials again whenever it breaks, until it is closed.
     func openSnapshotConnection(to member: MemberID)
     func closeSnapshotConnection(to member: MemberID)

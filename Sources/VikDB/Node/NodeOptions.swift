@@ -63,6 +63,8 @@ package struct NodeOptions: Sendable {
     package var maxReminderInterval: NodeDuration = .minutes(60)
     /// The timeout for a status request to another member.
     package var peerReplyTimeout: NodeDuration = .seconds(2)
+    /// How long a follower's entries wait for a lookup of a time label, or for a replay that makes no progress.
+    package var labelLookupTimeout: NodeDuration = .seconds(1)
     /// A write that takes at least this long is answered with its ``WriteStages``, for the log.
     package var slowThreshold: TimeAmount = .nanoseconds(.max)
     /// How long the first start waits for optional founders. Founders that are running respond sooner.

@@ -115,7 +115,9 @@ extension NodeShell {
     func answerRequests() {
         guard !requests.isEmpty else { return }
         let hasReplied = requests.answer(&replies, outcome)
-        if hasReplied { publishSizes() }
+        guard hasReplied else { return }
+        followOwnMove()
+        publishSizes()
     }
 
     private func outcome(of request: MembershipRequests.Pending) -> AdminOutcome? {
@@ -145,7 +147,8 @@ extension NodeShell {
     /// were not contacted when the cluster was created.
     func relocate() {
         guard identity.isReplicated, core.isLeader, let configuration = core.configuration else { return }
-        var relocations = identity.relocations(in: configuration)
+        var relocations = identity.relocations(
+            in: configuration, by: discovery.addresses.changes.inEffect(at: core.lastIndex))
         for member in configuration.members where member.nodeName.isEmpty {
             let nodeName = members.nodeName(of: member.id)
             let hasAnnouncedName = member.id == identity.member.id || members[member.id] != nil
@@ -162,15 +165,6 @@ extension NodeShell {
         // If the core rejects the change, the next round of housekeeping retries it.
         let entry = try? core.propose(.relocate(relocations))
         if entry != nil { events.relocates(relocations) }
-    }
-
-    /// Each node logs when it no longer needs `-new-addresses`. The addresses reach the leader's log before a
-    /// follower's, and a follower that restarts with neither the entry nor the flag dials the old addresses.
-    func noteNewAddresses() {
-        guard !identity.addressChanges.isEmpty, let committed = core.committedConfiguration?.configuration,
-            identity.addressChanges.areMade(in: committed.members)
-        else { return }
-        events.recordsNewAddresses()
     }
 
     /// The level that new entries may rely on. The entry that sets it need not be committed yet, because dependent
@@ -198,6 +192,7 @@ extension NodeShell {
         members.noteVersion(hello)
         core.heard(hello.member, store: hello.store)
         if hello.channel != .snapshot { forwarded.accepted(hello.member, at: now, options.raft) }
+        if hello.channel != .snapshot { comparison.noteConnection(from: hello.member) }
         discovery.accepted(hello, &core, now: now)
     }
 
@@ -229,7 +224,7 @@ extension NodeShell {
             recordedStore: core.bootstrapStore(of: member), logEnd: core.logEnd, level: level,
             highestLevel: highestLevel)
         local.lastPeerAddress = discovery.trustedAddress(of: member, core)
-        local.isPeerAddressConfirmed = discovery.isAddressConfirmed(of: member, core)
+        local.peerAddresses = discovery.admittedAddresses(of: member, core)
         return local
     }
 

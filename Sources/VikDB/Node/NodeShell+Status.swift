@@ -109,6 +109,7 @@ extension NodeShell {
         if core.isRemoved {
             return "this node was removed from the cluster: stop it, or re-add it to make it a member again"
         }
+        if let ownMove { return "this node has moved to \(ownMove.address), and must run there" }
         if let obstacle = discovery.obstacle(core, links: links.peers) { return obstacle }
         if core.storeState == .entries, !core.mayVote {
             return "waiting for a majority of the others to record this node's store"
@@ -121,7 +122,8 @@ extension NodeShell {
         let progress = core.progressOfPeers
         return (core.configuration?.members ?? []).map { member in
             var status = MemberStatus(
-                id: member.id, nodeName: member.nodeName, address: member.address,
+                id: member.id, nodeName: member.nodeName,
+                address: (member.id == core.id ? ownMove?.address.description : nil) ?? member.address,
                 apiAddress: members.apiAddress(of: member.id),
                 role: member.role, isLeader: core.leader == member.id)
             if let peer = progress.first(where: { $0.member == member.id }) {

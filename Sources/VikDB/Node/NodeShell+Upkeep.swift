@@ -19,7 +19,6 @@ extension NodeShell {
         keepChecks()
         staggerFlushes()
         relocate()
-        noteNewAddresses()
         reads.dropUnusedViews(isDiskFull: disk.isFull, isRunning: phase == .running, now: now)
         backups.dropIfUnused(isDiskFull: disk.isFull, isRunning: phase == .running, now: now)
         installation.retry()

@@ -55,6 +55,10 @@ package final class NodeShell {
 
     // The cluster.
     var discovery: ClusterDiscovery
+    var comparison = HistoryComparison()
+    var labelLookups: LabelLookups
+    /// Nil unless the cluster has given this node another address, at which it must restart.
+    package internal(set) var ownMove: OwnMove?
     /// Whether no key had ever been written to the tables when the node started.
     let startedUnused: Bool
     /// The term in which this leader has proposed that its new cluster enforces tokens.
@@ -119,6 +123,7 @@ package final class NodeShell {
             seed: random.next())
         discovery = ClusterDiscovery(
             identity, core: &core, newClusterID: ClusterID(using: &random), options: options, events: events)
+        labelLookups = LabelLookups(replayEnd: core.commit)
         let firstReadContext = random.next()
         forwarded = ForwardedWrites(firstID: random.next())
         peerRequests = PeerRequests(firstID: random.next())
@@ -146,6 +151,7 @@ package final class NodeShell {
         limitHistory()
         // Nothing is served yet, so this read delays nobody.
         history.raiseRecentIndex(to: (try? lanes.engine.recentIndex(within: options.recentTime)) ?? 0)
+        upkeep.save(usedAddresses: identity.addressChanges.record, on: lanes)
         discovery.bootstrapIfPossible(&core, now: now)
         publish()
         publishSizes()
@@ -163,7 +169,7 @@ package final class NodeShell {
     package var ticksUntilDue: Int {
         guard now > activeAt + .tick, phase == .running else { return 1 }
         guard !hasPendingWrites, applied == core.lastIndex, outgoing.isEmpty else { return 1 }
-        if checks.own.isRunning { return 1 }
+        if checks.own.isRunning || comparison.pending != nil || !labelLookups.isEmpty { return 1 }
         if core.isLeader, expiry.time.awaitsExpiry { return 1 }
         return min(core.ticksUntilTimeout, options.maxIdleTime.ticks)
     }
@@ -247,6 +253,8 @@ package final class NodeShell {
             links.update(report, at: clock())
             status.board.update { $0.peers = links.peers }
         case .acquainted(let hello): discovery.acquaint(hello, &core, now: now)
+        case .addressRejected(let hello): discovery.rejectedAddress(of: hello, &core, now: now)
+        case .addresses(let reply): discovery.note(reply, core)
         case .snapshotConnected(let member): outgoing.connection(to: member, isOpen: true)
         case .snapshotDisconnected(let member): outgoing.connection(to: member, isOpen: false)
         case .unknownToPeer(let hello): discovery.noteUnknown(to: hello)
@@ -280,6 +288,7 @@ package final class NodeShell {
         case .staleRecords(let scan): expiry.finish(scan, isDiskFull: disk.isFull, now: now)
         case .historyExtent(let extent): history.finishLookup(extent)
         case .recentIndex(let index): history.finishRecentLookup(index)
+        case .label(let result, let member): finishLookup(result, for: member)
         case .archiveScan(let scan): archive.finish(scan, now: now, wallTime: history.wallClock?())
         case .fetched(let entries, let member):
             // The log no longer has them, so the member needs a snapshot.
@@ -305,6 +314,7 @@ package final class NodeShell {
     /// Acts on everything handled since the last call.
     package func pump() {
         if hasTicked { refresh() }
+        if comparison.pending != nil || !labelLookups.isEmpty, phase.isLogOpen { continueComparisons() }
         stopIfStoreIsLost()
         switch phase {
         case .running, .draining:
@@ -386,6 +396,7 @@ package final class NodeShell {
         hasTicked = false
         reads.boundViews()
         if let changed = discovery.takeChangedPeers(core) { peers.setPeers(changed) }
+        if identity.isReplicated { followAddresses() }
         publishSizes()
     }
 
@@ -396,7 +407,7 @@ package final class NodeShell {
     /// This node cannot tell whether that member is hostile or damaged, or whether another member is at fault. So it
     /// closes the connection and continues with the others. The one exception is a leader that lacks an entry committed
     /// here, in which case this node stops.
-    private func receive(_ message: Message, from member: MemberID, store: StoreID) {
+    func receive(_ message: Message, from member: MemberID, store: StoreID) {
         var message = message
         switch message {
         case .heartbeatReply(let reply): message = .heartbeatReply(members.completed(reply, from: member))
@@ -404,7 +415,9 @@ package final class NodeShell {
         case .forwardedReply(let reply): return receive(reply, from: member)
         case .peerRequest(let request): return receive(request, from: member)
         case .peerReply(let reply): return receive(reply, from: member, store: store)
-        default: break
+        case .labelRequest(let request): return labelLookups.add(request, for: member, now: now)
+        case .labelReply(let reply): return receive(reply, from: member)
+        default: if holdsForComparison(message, from: member, store: store) { return }
         }
         do throws(PeerViolation) {
             let isForSnapshots = try core.step(message, from: member, store: store)

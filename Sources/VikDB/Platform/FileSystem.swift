@@ -156,3 +156,16 @@ extension File {
         try outcome.get()
     }
 }
+
+extension FileSystem {
+    /// Replaces a small file in one step. The directory is not synced: a failure must reach the log's writer, and the
+    /// kernel reports it only once.
+    package func replace(_ path: String, with contents: ByteBuffer) throws(StorageError) {
+        let temporary: String = path + ".tmp"
+        try removeIfPresent(temporary)
+        let file = try open(temporary, .create)
+        try file.write(contents, at: 0)
+        try file.sync()
+        try rename(temporary, to: path)
+    }
+}

@@ -1,6 +1,7 @@
 import Logging
 import NIOCore
 import VikNode
+import VikPlatform
 import VikTransport
 import VikWire
 
@@ -8,7 +9,7 @@ import VikWire
 /// store is empty. The cluster may have removed the node and re-added it under a new member id, or the store may have
 /// been lost. The member may also just be lagging.
 ///
-/// A node's identity is fixed while it runs, so it restarts to adopt the correct one. Bound to the node's loop.
+/// A node's identity is fixed while it runs, so it restarts to adopt the correct one, or a new address. Bound to the node's loop.
 final class IdentityCheck {
     struct Affiliation {
         /// The node's presumed cluster; zero if there is none.
@@ -23,7 +24,7 @@ final class IdentityCheck {
     private let eventLoop: any EventLoop
     private let options: TransportOptions
     private let logger: Logger
-    private let whenReplaced: ([HostPort]) -> Void
+    private let whenReplaced: (StartPlanner.Restart) -> Void
     private let firstAsked: [HostPort]
     /// Nil unless a check is in progress.
     private var rounds: JoinRounds?
@@ -33,12 +34,17 @@ final class IdentityCheck {
     /// result stays the same.
     private var restsUntil = NIODeadline.distantPast
     private var isOver = false
+    /// The lookup of a new address that is in progress, and when the next may begin.
+    private var newAddress: PeerAddress?
+    private var nextLookUp: NIODeadline = .distantPast
+    private var loggedMove: HostPort?
+    private lazy var resolver = NameResolver(eventLoop: eventLoop, lookUp: options.lookUp)
 
-    /// - Parameter whenReplaced: called once if the node must restart, with members that know its identity.
+    /// - Parameter whenReplaced: called once if the node must restart.
     /// - Returns: nil for a standalone node.
     init?(
         of identity: NodeIdentity, _ planned: OwnMember, eventLoop: any EventLoop, options: TransportOptions,
-        logger: Logger, whenReplaced: @escaping ([HostPort]) -> Void
+        logger: Logger, whenReplaced: @escaping (StartPlanner.Restart) -> Void
     ) {
         guard identity.isReplicated else { return nil }
         keepsAddress = planned.keepsAddress
@@ -70,8 +76,40 @@ final class IdentityCheck {
         rounds.start()
     }
 
+    /// Restarts the node at its new address if that belongs to this machine. A name may come to lead here later.
+    func follow(_ move: OwnMove) {
+        guard !isOver, newAddress == nil, .now() >= nextLookUp else { return }
+        let place = PeerAddress(
+            move.address, resolver: resolver, eventLoop: eventLoop, options: options, logger: logger)
+        newAddress = place
+        place.find { [self] result in
+            newAddress = nil
+            nextLookUp = .now() + options.maxRetryDelay
+            guard !isOver else { return }
+            guard ((try? result.get()) ?? []).contains(where: SystemHosts.isAssigned) else {
+                return logWaiting(for: move)
+            }
+            isOver = true
+            logger.notice("this node has a new address: restarting there", metadata: ["address": "\(move.address)"])
+            whenReplaced(StartPlanner.Restart(move: move))
+        }
+    }
+
+    private func logWaiting(for move: OwnMove) {
+        guard loggedMove != move.address, let old = own.address else { return }
+        loggedMove = move.address
+        logger.warning(
+            """
+            this node has a new address, which is not this machine's: move its directories there, and start it with \
+            -new-addresses \(old)=\(move.address). To keep it here, run: vikdb add \(own.nodeName.shellQuoted) \
+            \(old.description.shellQuoted)
+            """)
+    }
+
     func stop() {
         isOver = true
+        newAddress?.stop()
+        resolver.close()
         rounds?.stop()
         rounds = nil
     }
@@ -96,7 +134,7 @@ final class IdentityCheck {
             isOver = true
             logger.notice(
                 "\(reason): restarting as a new member", metadata: ["member": "\(answer.id)", "former": "\(own.id)"])
-            whenReplaced(asked)
+            whenReplaced(StartPlanner.Restart(membersToAsk: asked))
         }
     }
 }

@@ -29,18 +29,17 @@ extension Node {
 
     /// - Parameters:
     ///   - api: already listening. It serves the node once the node has started.
-    ///   - whenReplaced: called once, on the node's loop, if the cluster knows this node under a different member id,
-    ///     or knows it while its empty store would bootstrap a cluster. The node must restart and ask the given members
-    ///     for its identity.
+    ///   - whenReplaced: called once, on the node's loop, if the node must restart with another identity or address.
     ///   - beforeServing: called when nothing can fail any more, before the first request reaches the node.
     package static func start(
         _ settings: NodeSettings, as own: OwnMember, stores: OpenedStores, api: ClientAPI, logger: Logger,
-        whenReplaced: @escaping @Sendable ([HostPort]) -> Void = { _ in }, beforeServing: () -> Void = {}
+        whenReplaced: @escaping @Sendable (StartPlanner.Restart) -> Void = { _ in }, beforeServing: () -> Void = {}
     ) throws(StartError) -> Node {
         let nodeGroup = MultiThreadedEventLoopGroup(numberOfThreads: 1)
         let executor = ThreadExecutor()
         do throws(StartError) {
             own.logWarnings(to: logger)
+            try settings.requireClosedPort(at: own.address, stores.recovered)
             let apiAddress: HostPort = settings.announcedAPIAddress(own: own.address, boundPort: api.port)
             let identity: NodeIdentity = own.identity(
                 settings.replication, store: stores.store,
@@ -166,7 +165,7 @@ private struct LoopParts: Sendable {
     let board: StatusBoard
     let certificates: CertificatesInUse
     let logger: Logger
-    let whenReplaced: @Sendable ([HostPort]) -> Void
+    let whenReplaced: @Sendable (StartPlanner.Restart) -> Void
 
     /// Call this on `eventLoop`.
     func startLoop(
@@ -217,6 +216,29 @@ extension PeerSecurity {
 }
 
 extension NodeSettings {
+    /// Whoever reaches an open replication port can read and write everything (invariant 63).
+    fileprivate func requireClosedPort(at address: HostPort?, _ recovered: RecoveredNode) throws(StartError) {
+        guard let address, !address.isLoopback, replication?.credentials == nil else { return }
+        let restriction: String
+        if apiListen?.isLoopback == true {
+            restriction = "-addr serves only this machine"
+        } else if apiCredentials?.current.requiresClientCertificates == true {
+            restriction = "clients need certificates"
+        } else {
+            do throws(StorageError) {
+                guard try recovered.willEnforceTokens(hasRootToken: rootToken?.current != nil) else { return }
+            } catch {
+                throw .storage(error)
+            }
+            restriction = "clients need access tokens"
+        }
+        throw .flags(
+            "\(restriction), but whoever reaches \(address) could read and write everything. Give every node the "
+                + "cluster's secret in -cluster-secret-file. If it has none, make one with "
+                + "\"(umask 077; vikdb secret > cluster.secret)\", and start each node with \"-cluster-secret-file "
+                + "cluster.secret -accept-plain-peers any\"; then once more, without -accept-plain-peers")
+    }
+
     /// The address to which other nodes redirect clients (invariant 13): `-advertise-addr`, or else `-addr`. If that is
     /// a wildcard address, the host comes from the replication address.
     func announcedAPIAddress(own: HostPort?, boundPort: Int?) -> HostPort {

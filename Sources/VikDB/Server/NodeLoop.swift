@@ -74,6 +74,7 @@ final class NodeLoop: TransportDelegate, NIOScheduledCallbackHandler {
         ticks.restart(at: eventLoop.now, ticks: 1)
         reportLinks()
         pump()
+        if let move = shell.ownMove { identityCheck?.follow(move) }
         descriptions.removeAll()
         publishPlainPeers()
         publishWarnings()
@@ -241,6 +242,18 @@ final class NodeLoop: TransportDelegate, NIOScheduledCallbackHandler {
         schedulePump()
     }
 
+    func transportRejectedAddress(of caller: Hello) {
+        handle(.peer(.addressRejected(caller)))
+        schedulePump()
+    }
+
+    func transportReceived(_ addresses: AddressReply) {
+        handle(.peer(.addresses(addresses)))
+        schedulePump()
+    }
+
+    func addressReply(to request: AddressRequest) -> AddressReply? { shell.addressReply(to: request) }
+
     func transportFoundSuccessor(cause: String) {
         handle(.peer(.foundSuccessor(cause: cause)))
         schedulePump()
@@ -271,6 +284,10 @@ final class TransportSender: PeerSender {
 
     func setPeers(_ members: [Member]) {
         transport?.setPeers(OwnMember.peers(members))
+    }
+
+    func askForAddresses(_ request: AddressRequest, at addresses: [String]) {
+        transport?.askForAddresses(request, at: addresses.compactMap { try? HostPort.parse($0) })
     }
 
     func openSnapshotConnection(to member: MemberID) {

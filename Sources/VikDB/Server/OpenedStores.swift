@@ -65,12 +65,9 @@ package struct OpenedStores {
         return stat(directory, &status) == 0 && status.st_mode & S_IWOTH != 0
     }
 
-    /// The newest configuration in the stores, committed or not.
-    private var configuration: Configuration? { recovered.state.configurations.last?.configuration }
-
     package var store: StoreID { identity.id }
 
     package func planner(_ settings: NodeSettings) -> StartPlanner {
-        StartPlanner(settings.replication, store: store, stored: configuration)
+        StartPlanner(settings.replication, store: store, recovered)
     }
 }

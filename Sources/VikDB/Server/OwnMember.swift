@@ -15,7 +15,7 @@ package struct OwnMember: Sendable {
     package let id: MemberID
     package let nodeName: String
     /// Where it listens; nil for a single node.
-    package let address: HostPort?
+    package private(set) var address: HostPort?
     package internal(set) var peers: [(member: MemberID, address: HostPort)] = []
     /// The addresses of the founders, including this node, if neither its store nor a member knows a cluster.
     package internal(set) var founders: [String] = []
@@ -27,6 +27,8 @@ package struct OwnMember: Sendable {
     /// Whether its flags say where it listens, as `-cluster` does. Otherwise the cluster decides.
     package private(set) var keepsAddress: Bool = true
     package internal(set) var warnings: [Warning] = []
+    var addressChanges = AddressChanges()
+    private var movedAt: LogIndex = 0
     /// Where the address comes from, for errors about it.
     private(set) var source = AddressSource(name: "-cluster")
 
@@ -43,6 +45,12 @@ package struct OwnMember: Sendable {
         self.init(id: member.id, nodeName: nodeName, address: address)
         peers = Self.peers(configuration.members.filter { $0.id != member.id })
         source = .record(of: member.nodeName, at: address)
+    }
+
+    mutating func follow(_ move: OwnMove) {
+        address = move.address
+        movedAt = move.index
+        source = .record(of: nodeName, at: move.address)
     }
 
     func knowing(_ contacts: [HostPort], keepsAddress: Bool) -> OwnMember {
@@ -65,9 +73,16 @@ package struct OwnMember: Sendable {
     ) -> NodeIdentity {
         var member = MemberIdentity(id: id, store: store, nodeName: nodeName, address: address, apiAddress: apiAddress)
         member.hasRootToken = hasRootToken
-        return NodeIdentity(
+        var identity = NodeIdentity(
             member, cluster: founders, bootstrapWithout: bootstrapWithout, joined: joined,
-            addressChanges: flags?.addressChanges ?? AddressChanges())
+            addressChanges: addressChanges)
+        identity.movedAt = movedAt
+        switch flags?.start {
+        case .bootstrap(let founders): identity.contacts = founders.cluster
+        case .joining(let join): identity.contacts = join.members
+        case nil: break
+        }
+        return identity
     }
 
     package func logWarnings(to logger: Logger) {
@@ -102,8 +117,7 @@ extension AddressSource {
                 If only this machine has a new address, run "vikdb add \(nodeName.shellQuoted) \(new)" at a \
                 running member, and start this node with -new-addresses \(address.description.shellQuoted)=\(new); with \
                 TLS, its certificates must name NEW-HOST. If all machines have moved, start all nodes with \
-                -new-addresses. If this is not \(nodeName), start it with its own -node-id. Never start a copy of a \
-                machine that is still a member: it would take that member's place
+                -new-addresses. If this is not \(nodeName), start it with its own -node-id
                 """)
     }
 }

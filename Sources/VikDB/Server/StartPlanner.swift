@@ -35,20 +35,42 @@ package struct StartPlanner {
         }
     }
 
+    /// What a process passes on to the one that replaces it.
+    package struct Restart: Sendable {
+        /// Members that know better than the flags and the stores.
+        package var membersToAsk: [HostPort]
+        package var move: OwnMove?
+
+        package init(membersToAsk: [HostPort] = [], move: OwnMove? = nil) {
+            self.membersToAsk = membersToAsk
+            self.move = move
+        }
+    }
+
     /// Nil for a standalone node.
     private let flags: NodeSettings.Replication?
     private let store: StoreID
     /// The newest configuration in the stores, committed or not.
     private let stored: Configuration?
+    private var storedIndex: LogIndex = 0
+    private var addressChanges: AddressChanges
     package var founders: FounderList?
-    /// Members that an earlier run has found to know better than the flags and the stores.
-    package var membersToAsk: [HostPort] = []
+    package var restart = Restart()
     package var isLocal: OwnAddress.HostCheck = SystemHosts.isBindable
+
+    private var membersToAsk: [HostPort] { restart.membersToAsk }
 
     package init(_ flags: NodeSettings.Replication?, store: StoreID, stored: Configuration?) {
         self.flags = flags
         self.store = store
         self.stored = stored
+        addressChanges = flags?.addressChanges ?? AddressChanges()
+    }
+
+    package init(_ flags: NodeSettings.Replication?, store: StoreID, _ recovered: RecoveredNode) {
+        self.init(flags, store: store, stored: recovered.state.configurations.last?.configuration)
+        storedIndex = recovered.state.configurations.last?.index ?? 0
+        addressChanges = addressChanges.resumed(from: recovered.usedAddresses)
     }
 
     /// - Parameter reply: the answer to the question of an earlier plan.
@@ -62,11 +84,14 @@ package struct StartPlanner {
                 throw .flags("these directories belong to a different cluster from the one at -join")
             }
             var own = try OwnMember(reply.configuration.member(reply.id)!, named: nodeName, of: reply.configuration)
+            own.addressChanges = addressChanges
             own.joined = reply.configuration
             return .resume(own.knowing(question.members, keepsAddress: question.keepsAddress))
         }
         guard let stored else { return .found(try founder(named: nodeName, among: try foundersFlag(flags)!)) }
-        let own: OwnMember = try member(named: nodeName, of: stored, flags)
+        var own: OwnMember = try member(named: nodeName, of: stored, flags)
+        own.addressChanges = addressChanges
+        if let move = restart.move { own.follow(move) }
         guard case .joining(let join) = flags.start else { return .resume(own) }
         return .resume(own.knowing(join.members, keepsAddress: false))
     }
@@ -165,6 +190,7 @@ package struct StartPlanner {
         var own = OwnMember(id: .founder(address: address.description), nodeName: nodeName, address: address)
         own.peers = founders.cluster.filter { $0 != address }.map { (.founder(address: $0.description), $0) }
         own.founders = founders.cluster.map(\.description)
+        own.addressChanges = addressChanges
         own.bootstrapWithout = founders.bootstrapWithout.map(\.description)
         return own
     }
@@ -197,10 +223,10 @@ package struct StartPlanner {
     private func member(named nodeName: String, of recorded: Configuration, _ flags: NodeSettings.Replication)
         throws(StartError) -> OwnMember
     {
+        let changes: AddressChanges = addressChanges.inEffect(at: storedIndex)
         let stored = Configuration(
-            clusterID: recorded.clusterID, members: flags.addressChanges.applied(to: recorded.members),
-            level: recorded.level)
-        let mistyped: [OwnMember.Warning] = flags.addressChanges.unknown(among: recorded.members).map { .mistyped($0) }
+            clusterID: recorded.clusterID, members: changes.applied(to: recorded.members), level: recorded.level)
+        let mistyped: [OwnMember.Warning] = changes.unknown(among: recorded.members).map { .mistyped($0) }
         let member: Member? = try storedMember(named: nodeName, in: stored)
         if let member, member.address == Member.loneAddress {
             var own = OwnMember(id: member.id, nodeName: nodeName, address: try firstAddress(flags.start))

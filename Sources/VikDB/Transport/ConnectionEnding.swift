@@ -29,7 +29,7 @@ package struct CloseReason: Error, Equatable {
     static let storeRejected = Self(
         cause: "it refuses this node's directories: others are on record for this member", fault: .rejected)
     static let otherStore = Self(cause: "it presented a different store from the one on record, which has dialled")
-    static let joinAnswered = Self(cause: "asked for its member id")
+    static let answered = Self(cause: "its question is answered")
 
     static func failed(toConnect error: any Error) -> Self {
         let fault: LinkFault =
@@ -61,27 +61,6 @@ package struct CloseReason: Error, Equatable {
 
     var isRejection: Bool { cause == Self.rejectionCause }
 
-    static func unrecordedAddress(
-        _ address: HostPort, of nodeName: String, recorded: HostPort, mayHaveMoved: Bool
-    ) -> Self {
-        let facts = "\(nodeName) is recorded at \(recorded), and replies at \(address)"
-        let add = "vikdb add \(nodeName.shellQuoted) \(address.description.shellQuoted)"
-        let adviceOnMove =
-            "If that is a clone or its former machine, stop it. If it has moved there, run \"\(add)\", or without a "
-            + "leader start every node with -new-addresses \(recorded)=\(address)"
-        let advice = mayHaveMoved ? adviceOnMove : "Those are not its directories on record, so stop that node"
-        return Self(cause: unrecordedAddressCause, detail: "\(facts). \(advice)", fault: .rejected)
-    }
-
-    static func copy(_ hello: Hello, ofOriginalAt original: String) -> Self {
-        Self(
-            cause: "\(hello.nodeName) is running at \(original), so the one at \(hello.address) is a copy: stop it",
-            fault: .rejected)
-    }
-
-    var isUnrecordedAddress: Bool { cause == Self.unrecordedAddressCause }
-
-    private static let unrecordedAddressCause: String = "it announces an address that is not on record"
     private static let violationCause = "broke the protocol"
     private static let rejectionCause = "the peer's message is refused"
 }

@@ -1,3 +1,4 @@
+import VikPlatform
 import VikWire
 
 /// Decides what a node does with a well-formed Hello or HelloReply, by the rules of `proto-spec.md`. It does no I/O, so
@@ -22,6 +23,8 @@ package struct Handshake {
         case unknownCaller
         /// Its cluster was recovered from that of this node, which has no entries and may have been added there.
         case successor
+        /// It is a clone or a former machine of a member, or this node has missed that member's move.
+        case otherAddress
         case invalid
 
         /// Whether the fault may be this node's own, because it lags behind or has lost its store.
@@ -64,7 +67,7 @@ package struct Handshake {
         if local.clusterID.succeeds(hello.clusterID) {
             return .reject(.predecessor, cause: "\(sender) belongs to the cluster that this one was recovered from")
         }
-        guard let mismatch else { return .accept }
+        guard let mismatch else { return otherAddress.map { .reject(.otherAddress, cause: $0) } ?? .accept }
         let isForThisNode = hello.peer == own.id
         let isNewcomer = hello.clusterID == .zero && local.clusterID != .zero
         let rejection: Rejection =
@@ -95,7 +98,7 @@ package struct Handshake {
         case .newcomer:
             reply = own.rejection(to: hello, local)
             reply.isPeerUnknown = true
-        case .unknownCaller, .successor, .invalid: return nil
+        case .unknownCaller, .successor, .otherAddress, .invalid: return nil
         }
         return reply
     }
@@ -114,7 +117,9 @@ package struct Handshake {
             return .close(reason(for: mismatch))
         }
         if hello.isStoreRejected { return .storeRejected }
-        return hello.isPeerUnknown ? .unknownToPeer(.unknownToPeer) : .accept
+        if hello.isPeerUnknown { return .unknownToPeer(.unknownToPeer) }
+        // A name may still lead to the member's former machine.
+        return otherAddress.map { .close(CloseReason(cause: $0, fault: .rejected)) } ?? .accept
     }
 
     /// A copy has every credential of its original, so only its address tells a drill from a real successor (invariant
@@ -159,6 +164,16 @@ package struct Handshake {
         let isTrusted = hello.clusterID == trustedCluster && trustedCluster != .zero
         if hello.isStoreRejected || hello.isPeerUnknown, !isTrusted { return .untrustedFlag }
         return storeRejection.map(Mismatch.otherStore)
+    }
+
+    /// Nil unless the sender announces an address that is not its member's (invariant 57).
+    private var otherAddress: String? {
+        guard !local.admitsPeer(at: hello.address), let recorded = local.peerAddresses.first else { return nil }
+        return "\(hello.nodeName) is recorded at \(recorded), and announces \(hello.address). If that is a clone or "
+            + "its former machine, stop it. If it has moved there, run "
+            + "\"vikdb add \(hello.nodeName.shellQuoted) \(hello.address.shellQuoted)\". If this node has missed that and "
+            + "stays without a leader, start it with a running member in -join, or with "
+            + "-new-addresses \(recorded)=\(hello.address)"
     }
 
     private func describe(_ mismatch: Mismatch) -> String {

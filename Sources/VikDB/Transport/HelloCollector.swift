@@ -51,7 +51,7 @@ package final class HelloCollector: PeerConnectionOwner {
     func connectionMayGreet(_ connection: PeerConnection) {}
 
     func connection(_ connection: PeerConnection, received frame: Frame) throws(WireError) {
-        if frame.type != .joinRequest, diallers.hellos.count < WireLimits.maxMembers {
+        if frame.type == .hello, diallers.hellos.count < WireLimits.maxMembers {
             let hello = try Hello(from: frame)
             diallers.hellos[hello.address] = hello
         }

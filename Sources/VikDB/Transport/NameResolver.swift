@@ -122,6 +122,12 @@ package enum SystemHosts {
         return canBind(to: anyPort)
     }
 
+    /// Whether an interface has the IP address. With `ip_nonlocal_bind`, any address can be bound.
+    package static func isAssigned(_ address: SocketAddress) -> Bool {
+        guard let devices = try? System.enumerateDevices(), let ip = address.ipAddress else { return has(address) }
+        return ip.hasPrefix("127.") || devices.contains { $0.address?.ipAddress == ip }
+    }
+
     private static func canBind(to address: SocketAddress) -> Bool {
         let descriptor = socket(Int32(address.protocol.rawValue), Int32(SOCK_STREAM.rawValue), 0)
         guard descriptor >= 0 else { return false }

@@ -347,11 +347,13 @@ final class PeerConnection: ChannelInboundHandler {
 
     /// If only one side has a secret, neither violates the protocol, so the log must name the configuration error.
     private func ending(after error: WireError) -> CloseReason {
-        let type = MessageType.allCases.first { error == .frameType($0.rawValue) }
+        var type = MessageType.allCases.first { error == .frameType($0.rawValue) }
+        // These take the place of a Hello.
+        if type == .joinRequest || type == .addressRequest { type = .hello }
         switch (trust, type) {
-        case (.unknown, .hello), (.unknown, .joinRequest), (.provingPlainly, .hello), (.provingPlainly, .joinRequest):
+        case (.unknown, .hello), (.provingPlainly, .hello):
             return credentials?.secrets.isEmpty ?? true ? .onlyThisNodeEncrypts : .onlyThisNodeHasSecret
-        case (.proving, .hello), (.proving, .joinRequest): return .onlyThisNodeHasSecret
+        case (.proving, .hello): return .onlyThisNodeHasSecret
         case (.full, .authenticationProof) where peer == nil: return .onlyPeerHasSecret
         case (.unknown, .authenticationChallenge): return .peerIsOld
         case (.full, _) where credentials == nil && decoder.mode == .hello:

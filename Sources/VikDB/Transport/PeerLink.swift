@@ -18,10 +18,7 @@ final class PeerLink: PeerConnectionOwner {
     }
 
     private let member: MemberID
-    /// The peer's address in the configuration.
-    private let configured: PeerAddress
-    /// The address being dialled, or dialled most recently.
-    private var target: PeerAddress
+    private let target: PeerAddress
     private let channel: PeerChannel
     private unowned let transport: PeerTransport
     private let maxQueueBytes: Int
@@ -30,8 +27,6 @@ final class PeerLink: PeerConnectionOwner {
     private var backoff: ExponentialBackoff
     /// The last logged reason why the peer cannot be reached. Each is logged once.
     private var trouble: String?
-    /// The last logged refusal of an announced address.
-    private var loggedRefusal: CloseReason?
     /// Why the last connection or attempt failed; nil before the first failure.
     private var lastFailure: CloseReason?
     /// Until then, or the first connection, it is normal that the peer cannot be reached.
@@ -55,7 +50,6 @@ final class PeerLink: PeerConnectionOwner {
 
     init(to member: MemberID, at peer: PeerAddress, on channel: PeerChannel, of transport: PeerTransport) {
         self.member = member
-        configured = peer
         target = peer
         self.channel = channel
         self.transport = transport
@@ -98,22 +92,6 @@ final class PeerLink: PeerConnectionOwner {
     func keep(_ store: StoreID) {
         guard let open, let peer = open.peer, peer.store != store else { return }
         open.end(.otherStore)
-    }
-
-    /// Ends a connection to an announced address once this node's log shows that the member has not moved there.
-    func endUnlessAddressIsTrusted() {
-        guard let open, let reply = open.peer, let refusal = refusal(of: reply) else { return }
-        open.end(refusal)
-    }
-
-    /// Nil if this node may use the address that it has dialled.
-    private func refusal(of reply: Hello) -> CloseReason? {
-        guard target !== configured else { return nil }
-        let local = transport.delegate.localHello(to: member)
-        let isOnRecord = transport.delegate.isOnRecord(reply)
-        guard !AnnouncedAddress.isTrusted(in: reply, local: local, isOnRecord: isOnRecord) else { return nil }
-        return .unrecordedAddress(
-            target.address, of: reply.nodeName, recorded: configured.address, mayHaveMoved: isOnRecord)
     }
 
     func stop(_ ending: CloseReason) {
@@ -160,11 +138,8 @@ final class PeerLink: PeerConnectionOwner {
 
     // MARK: Dialling
 
-    /// - Parameter address: an address to use, such as the peer's announced one; nil uses the configured address, which
-    ///   each attempt tries first.
-    private func dial(at address: PeerAddress? = nil, isPlain: Bool = false) {
+    private func dial(isPlain: Bool = false) {
         state = .dialling
-        target = address ?? configured
         doesWithoutEncryption = isPlain
         // Deferred, because a connection that opens immediately calls back into the node, which may be the caller.
         transport.eventLoop.assumeIsolated().execute { [self] in
@@ -198,25 +173,17 @@ final class PeerLink: PeerConnectionOwner {
         }
     }
 
-    private func retry(after ending: CloseReason, wasOpen: Bool = false) {
-        if ending == .closedAtEncryption, transport.options.plainPeers != nil { return dial(at: target, isPlain: true) }
+    private func retry(after ending: CloseReason) {
+        if ending == .closedAtEncryption, transport.options.plainPeers != nil { return dial(isPlain: true) }
         let wasTurnedAway = ending == .unknownToPeer || ending == .storeRejected
-        if ending.isUnrecordedAddress {
-            report(refusal: ending)
-        } else if wasOpen || target === configured {
-            // Other failures at a second address are not logged, because the two causes would alternate.
-            lastFailure = ending
-            transport.noteLinkChange()
-            // A rejection has already been logged where it was decided.
-            if wasUnreachable, .now() < quietUntil {
-                logger.debug("the peer is not up yet: \(ending)")
-            } else if trouble != ending.cause, !ending.isRejection {
-                trouble = ending.cause
-                logger.warning("not connected to the peer: \(ending)")
-            }
-            if !wasOpen, !wasTurnedAway, let announced = transport.announcedAddress(of: member) {
-                return dial(at: announced)
-            }
+        lastFailure = ending
+        transport.noteLinkChange()
+        // A rejection has already been logged where it was decided.
+        if wasUnreachable, .now() < quietUntil {
+            logger.debug("the peer is not up yet: \(ending)")
+        } else if trouble != ending.cause, !ending.isRejection {
+            trouble = ending.cause
+            logger.warning("not connected to the peer: \(ending)")
         }
         // A rejected node may become a member again, but that is not urgent.
         if wasTurnedAway { backoff.skipToLongest() }
@@ -228,14 +195,6 @@ final class PeerLink: PeerConnectionOwner {
             if case .waiting = self.state { self.dial() }
         }
         state = .waiting(timer)
-    }
-
-    private func report(refusal: CloseReason) {
-        lastFailure = refusal
-        transport.noteLinkChange()
-        guard loggedRefusal != refusal else { return }
-        loggedRefusal = refusal
-        logger.warning("not connected to the peer: \(refusal)")
     }
 
     // MARK: PeerConnectionOwner
@@ -253,9 +212,7 @@ final class PeerLink: PeerConnectionOwner {
         let hello = try Hello(from: frame)
         let handshake = transport.handshake(receiving: hello)
         switch handshake.decideAsDialler(of: member, at: target.address.description, on: channel) {
-        case .accept:
-            if let refusal = refusal(of: hello) { return connection.end(refusal) }
-            establish(connection, with: hello)
+        case .accept: establish(connection, with: hello)
         case .retire(let reason):
             transport.delegate.transportFoundSuccessor(cause: "\(reason.naming(host: connection.remoteHost))")
             connection.end(reason)
@@ -275,7 +232,6 @@ final class PeerLink: PeerConnectionOwner {
         open = connection
         openedAt = .now()
         trouble = nil
-        loggedRefusal = nil
         quietUntil = .distantPast
         transport.noteLinkChange()
         logger.debug("the peer has accepted the connection", metadata: ["label": "\(hello.nodeName)"])
@@ -299,6 +255,6 @@ final class PeerLink: PeerConnectionOwner {
         pending = ByteBuffer()
         unsentBytes = 0
         guard case .connected = state else { return }
-        retry(after: wasOpen || ending != .closedByPeer ? ending : .unanswered, wasOpen: wasOpen)
+        retry(after: wasOpen || ending != .closedByPeer ? ending : .unanswered)
     }
 }

@@ -79,10 +79,11 @@ final class PeerListener: PeerConnectionOwner {
         }
     }
 
-    /// Ends the connections of members that are no longer peers.
+    /// Ends the connections of members that are no longer peers, or have another address now.
     func endConnections(exceptOf isPeer: (MemberID) -> Bool) {
-        for (key, connection) in accepted where !isPeer(key.member) {
-            connection.end(.notPeer)
+        for (key, connection) in accepted {
+            let local: LocalHello = transport.delegate.localHello(to: key.member)
+            if !isPeer(key.member) || !local.admitsPeer(at: connection.peer?.address ?? "") { connection.end(.notPeer) }
         }
         timedOut = timedOut.filter(isPeer)
         loggedClaims = loggedClaims.filter { isPeer($0.key) }
@@ -178,6 +179,7 @@ final class PeerListener: PeerConnectionOwner {
     func connection(_ connection: PeerConnection, received frame: Frame) throws(WireError) {
         guard let peer = connection.peer else {
             if frame.type == .joinRequest { return answer(connection, try JoinRequest(from: frame)) }
+            if frame.type == .addressRequest { return answer(connection, try AddressRequest(from: frame)) }
             return try welcome(connection, try Hello(from: frame))
         }
         let message = try Message(from: frame)
@@ -222,12 +224,9 @@ final class PeerListener: PeerConnectionOwner {
                 return connection.end(CloseReason(cause: "\(hello.nodeName) was previously unknown"))
             }
             if rejection == .successor { transport.delegate.transportIsUnknown(to: hello) }
+            if rejection == .otherAddress { transport.delegate.transportRejectedAddress(of: hello) }
             send(reply, on: connection)
             return connection.end(CloseReason(cause: cause))
-        }
-        // It would keep replacing the connections of the real member.
-        if let original = transport.addressOfOriginal(of: hello) {
-            return connection.end(.copy(hello, ofOriginalAt: original))
         }
         forgetStranger(connection)
         let host = connection.remoteHost
@@ -268,6 +267,15 @@ final class PeerListener: PeerConnectionOwner {
         connection.write(bytes)
     }
 
+    private func answer(_ connection: PeerConnection, _ request: AddressRequest) {
+        if let reply = transport.delegate.addressReply(to: request) {
+            var bytes = ByteBuffer()
+            FrameEncoder.write(reply, into: &bytes)
+            connection.write(bytes)
+        }
+        connection.end(.answered)
+    }
+
     /// Replies to a node that asks for its member id.
     private func answer(_ connection: PeerConnection, _ request: JoinRequest) {
         connection.expectNothing()
@@ -299,14 +307,14 @@ final class PeerListener: PeerConnectionOwner {
         if case .unknown = reply {
             connection.end(CloseReason(cause: "\(request.nodeName) asks to join, but is no member yet"))
         } else {
-            connection.end(.joinAnswered)
+            connection.end(.answered)
         }
     }
 
     private func logRejection(of connection: PeerConnection, _ ending: CloseReason) {
         let host = connection.remoteHost
         // Neither a probe that only connects nor an answered request is worth a line.
-        let isNews = ending != .closedByPeer && ending != .stopped && ending != .joinAnswered
+        let isNews = ending != .closedByPeer && ending != .stopped && ending != .answered
         let rejection = LoggedRejection(host: host, cause: ending.cause)
         guard isNews, !rejections.contains(rejection) else { return }
         if rejections.count >= TransportOptions.maxRememberedRejections { rejections.removeAll(keepingCapacity: true) }

@@ -10,8 +10,6 @@ import VikWire
 package final class PeerTransport {
     private struct Links {
         let peer: PeerAddress
-        /// The address that the peer itself announces, if the links have tried it.
-        var announced: PeerAddress?
         let control: PeerLink
         let bulk: PeerLink
         /// Nil unless there is a snapshot to send.
@@ -35,12 +33,6 @@ package final class PeerTransport {
             snapshot?.endUnlessTrusted(by: credentials)
         }
 
-        func endUnlessAddressIsTrusted() {
-            control.endUnlessAddressIsTrusted()
-            bulk.endUnlessAddressIsTrusted()
-            snapshot?.endUnlessAddressIsTrusted()
-        }
-
         func end(_ ending: CloseReason) {
             control.end(ending)
             bulk.end(ending)
@@ -58,7 +50,6 @@ package final class PeerTransport {
             bulk.stop(ending)
             snapshot?.stop(ending)
             peer.stop()
-            announced?.stop()
         }
     }
 
@@ -79,6 +70,8 @@ package final class PeerTransport {
     )
     package private(set) var serverSocket: (any Channel)?
     private var links: [MemberID: Links] = [:]
+    /// The addresses that have yet to answer ``askForAddresses(_:at:)``.
+    private var asked: [HostPort: PeerAddress] = [:]
     private var isStarted = false
     private var isClosed = false
     /// The credentials' replacement count when the connections were last checked.
@@ -150,7 +143,7 @@ package final class PeerTransport {
                 bulk: PeerLink(to: member, at: peer, on: .bulk, of: self))
             if former[member]?.snapshot != nil { openSnapshotConnection(to: member) }
         }
-        listener.endConnections { links[$0] != nil }
+        listener.endConnections(exceptOf: { links[$0] != nil })
         noteLinkChange()
         startLinks()
     }
@@ -181,6 +174,23 @@ package final class PeerTransport {
         listener.end(ending, ofMember: member)
     }
 
+    /// Asks each of these addresses, unless it has yet to answer an earlier question. Failures are not reported.
+    package func askForAddresses(_ request: AddressRequest, at addresses: [HostPort]) {
+        var bytes = ByteBuffer()
+        FrameEncoder.write(request, into: &bytes)
+        for address in addresses where isStarted && asked[address] == nil {
+            let peer = PeerAddress(address, resolver: resolver, eventLoop: eventLoop, options: options, logger: logger)
+            asked[address] = peer
+            let answer = PeerQuery.ask(
+                peer, bytes, expecting: .addressReply, decoding: AddressReply.init(from:), on: eventLoop,
+                options: options)
+            answer.assumeIsolated().whenComplete { [self] result in
+                asked.removeValue(forKey: address)?.stop()
+                if let reply = try? result.get().reply { tellDelegateLater { $0.transportReceived(reply) } }
+            }
+        }
+    }
+
     /// Queues a message for the next ``flush()``, or drops it if the peer is not connected or reads too slowly.
     package func send(_ message: Message, to member: MemberID) {
         guard let link = links[member] else { return }
@@ -200,10 +210,9 @@ package final class PeerTransport {
         }
     }
 
-    /// Closes the connections that rely on an announced address, a secret or a CA that the node has stopped trusting
+    /// Closes the connections that rely on a secret or a CA that the node has stopped trusting
     /// since the last call. The dialling side reconnects.
     package func endUntrustedConnections() {
-        for link in links.values where link.announced != nil { link.endUnlessAddressIsTrusted() }
         guard !isClosed, let credentials = options.credentials else { return }
         let replacements = credentials.replacements
         guard replacements != self.replacements else { return }
@@ -249,6 +258,7 @@ package final class PeerTransport {
         isStarted = false
         for link in links.values { link.stop(.stopped) }
         links = [:]
+        for address in asked.values { address.stop() }
         listener.stop()
         let closed = sockets.stop()
         resolver.close()
@@ -271,40 +281,9 @@ package final class PeerTransport {
         links[peer.member]?.keep(peer.store)
     }
 
-    /// The address that a peer announces on its connection to this node; nil if it matches the configured address or
-    /// the peer is not connected.
-    ///
-    /// The peer may have moved since the configuration in this node's log. A leader would correct the log, but there
-    /// may be none without this node's vote, which it can only send on connections that it dials.
-    func announcedAddress(of member: MemberID) -> PeerAddress? {
-        guard let link = links[member], let announced = listener.hello(of: member)?.address,
-            !HostPort.areSame(announced, link.peer.address.description), let address = try? HostPort.parse(announced)
-        else { return nil }
-        if let known = link.announced, known.address == address { return known }
-        if link.announced == nil {
-            logger.notice(
-                "the peer is not reached at its configured address: dialling the one that it announces, too",
-                metadata: ["peer": "\(link.peer.address)", "announced": "\(address)"])
-        }
-        link.announced?.stop()
-        let peer = PeerAddress(address, resolver: resolver, eventLoop: eventLoop, options: options, logger: logger)
-        links[member]!.announced = peer
-        return peer
-    }
-
-    /// The member's recorded address, if the sender of `hello` is a copy of the store that is connected there.
-    func addressOfOriginal(of hello: Hello) -> String? {
-        guard let link = links[hello.member], let reply = link.control.peer, reply.store == hello.store else {
-            return nil
-        }
-        let recorded = link.peer.address.description
-        let isCopy = HostPort.areSame(reply.address, recorded) && !HostPort.areSame(hello.address, recorded)
-        return isCopy ? recorded : nil
-    }
-
     /// Whether any peer is dialled at this full address.
     func hasPeer(at source: SourceAddress) -> Bool {
-        links.values.contains { $0.peer.includes(source) || $0.announced?.includes(source) ?? false }
+        links.values.contains { $0.peer.includes(source) }
     }
 
     /// Redials a peer without waiting for the pauses to end, because it has dialled this node and so is up.

@@ -111,6 +111,12 @@ package protocol TransportDelegate: AnyObject {
     /// A peer of this cluster replied that another store is on record for this node. The transport keeps dialling it,
     /// with the longest pause.
     func transportIsRejected(by peer: Hello)
+    /// A member has dialled, but announces another address than its own.
+    func transportRejectedAddress(of caller: Hello)
+    /// A reply to ``PeerTransport/askForAddresses(_:at:)``.
+    func transportReceived(_ addresses: AddressReply)
+    /// Nil if this node is of another cluster, or knows no addresses.
+    func addressReply(to request: AddressRequest) -> AddressReply?
     /// A cluster that was recovered from this node's has taken a peer's place.
     func transportFoundSuccessor(cause: String)
     /// Called at each handshake. Returns why the peer's store is rejected for now, with the same text for the same

@@ -32,11 +32,11 @@ extension MessageType {
         switch self {
         case .append, .forwardedWrite, .forwardedReply, .peerRequest, .peerReply: .bulk
         case .voteRequest, .voteReply, .appendReply, .heartbeat, .heartbeatReply, .readIndexRequest, .readIndexReply,
-            .snapshotReply, .timeoutNow, .storeVerdict, .expeditedReply:
+            .snapshotReply, .timeoutNow, .storeVerdict, .expeditedReply, .labelRequest, .labelReply:
             .control
         case .snapshotOffer, .snapshotChunk, .snapshotEnd: .snapshot
         case .hello, .helloReply, .authenticationChallenge, .authenticationReply, .authenticationProof, .joinRequest,
-            .joinReply:
+            .joinReply, .addressRequest, .addressReply:
             nil
         }
     }
@@ -60,6 +60,8 @@ extension MessageType {
         case .snapshotReply: 25...25
         case .timeoutNow: 8...8
         case .storeVerdict: 25...25
+        case .labelRequest: 16...16
+        case .labelReply: 8...32
         case .forwardedWrite: ForwardedWrite.bodyBytes
         case .forwardedReply: ForwardedReply.bodyBytes
         case .expeditedReply: ForwardedReply.bodyBytes.lowerBound...ForwardedReply.maxExpeditedBytes
@@ -69,6 +71,8 @@ extension MessageType {
         case .authenticationReply: AuthenticationReply.bodyBytes...AuthenticationReply.bodyBytes
         case .authenticationProof: AuthenticationProof.bodyBytes...AuthenticationProof.bodyBytes
         case .joinRequest: Hello.prefixBytes...WireLimits.maxHelloBodyBytes
+        case .addressRequest: 24...24
+        case .addressReply: 41...WireLimits.maxAddressReplyBodyBytes
         case .joinReply: 1...WireLimits.maxJoinReplyBodyBytes
         }
     }
@@ -109,6 +113,14 @@ package enum FrameEncoder {
         write(.joinReply, into: &buffer) { reply.writeBody(into: &$0) }
     }
 
+    package static func write(_ request: AddressRequest, into buffer: inout ByteBuffer) {
+        write(.addressRequest, into: &buffer) { request.writeBody(into: &$0) }
+    }
+
+    package static func write(_ reply: AddressReply, into buffer: inout ByteBuffer) {
+        write(.addressReply, into: &buffer) { reply.writeBody(into: &$0) }
+    }
+
     private static func write(_ type: MessageType, into buffer: inout ByteBuffer, body: (inout ByteBuffer) -> Void) {
         let start = buffer.writerIndex
         buffer.writeMultipleIntegers(UInt32(0), type.rawValue, UInt8(0), UInt16(0), UInt32(0))
@@ -136,12 +148,13 @@ package struct FrameDecoder: Sendable {
         case authenticationReply
         /// Each side's first frame if the cluster has a secret.
         case authenticationProof
-        /// The dialler's first frame, or its first one after the proof: a Hello or a JoinRequest.
+        /// The dialler's first frame, or its first one after the proof: a Hello, JoinRequest or AddressRequest.
         case hello
         /// The reply to a Hello.
         case helloReply
         /// The reply to a JoinRequest.
         case joinReply
+        case addressReply
         /// The messages that belong on this kind of connection.
         case messages(PeerChannel)
         /// None: an acceptor sends nothing after its reply.
@@ -196,7 +209,8 @@ package struct FrameDecoder: Sendable {
         case .authenticationChallenge: type == .authenticationChallenge
         case .authenticationReply: type == .authenticationReply
         case .authenticationProof: type == .authenticationProof
-        case .hello: type == .hello || type == .joinRequest
+        case .hello: type == .hello || type == .joinRequest || type == .addressRequest
+        case .addressReply: type == .addressReply
         case .helloReply: type == .helloReply
         case .joinReply: type == .joinReply
         case .messages(let channel): type.channel == channel

@@ -49,10 +49,15 @@ package struct HelloFeatures: OptionSet, Sendable {
     package static let checks = HelloFeatures(rawValue: 1 << 10)
     /// The sender has a root token. Like ``https``, this is not negotiated.
     package static let rootToken: HelloFeatures = HelloFeatures(rawValue: 1 << 11)
+    /// The sender answers an ``AddressRequest``.
+    package static let addresses: HelloFeatures = HelloFeatures(rawValue: 1 << 12)
+    /// The sender answers a ``LabelRequest``.
+    package static let labels: HelloFeatures = HelloFeatures(rawValue: 1 << 13)
 
     /// The features that every node of this build has.
     package static let own: HelloFeatures = [
         .storeRejection, .logEnd, .diskReports, .questions, .healthReports, .expeditedReplies, .spaceReports, .checks,
+        .addresses, .labels,
     ]
 }
 
@@ -111,8 +116,13 @@ package struct LocalHello: Equatable, Sendable {
     package var highestLevel: Level
     /// The only address at which a successor can replace the peer; nil if the log records no store for it. Never sent.
     package var lastPeerAddress: String?
-    /// Whether this process has reached the peer at the address that is now on record for it. Never sent.
-    package var isPeerAddressConfirmed: Bool = false
+    /// The peer's address, and any to which it may be moving; empty if this node does not know it. Never sent.
+    package var peerAddresses: [String] = []
+
+    /// Whether the peer may announce this address (invariant 57).
+    package func admitsPeer(at address: String) -> Bool {
+        peerAddresses.isEmpty || peerAddresses.contains { HostPort.areSame($0, address) }
+    }
 
     package init(
         clusterID: ClusterID, presumedClusterID: ClusterID = .zero, state: StoreState,

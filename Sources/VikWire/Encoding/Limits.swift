@@ -25,6 +25,7 @@ package enum WireLimits {
     package static let maxSnapshotChunkBytes = 2 << 20
     /// Maximum size of a JoinReply's body, in bytes, with room for the largest configuration.
     package static let maxJoinReplyBodyBytes = 8_192
+    package static let maxAddressReplyBodyBytes: Int = 16_384
     /// Maximum size of a Hello's body, in bytes, in this and every later version.
     package static let maxHelloBodyBytes = 1_024
     /// Highest term accepted from a peer or a file: far above any real one, and far enough below 2^64 that arithmetic

@@ -198,6 +198,8 @@ package enum Message: Equatable, Sendable {
     case forwardedReply(ForwardedReply)
     case peerRequest(PeerRequest)
     case peerReply(PeerReply)
+    case labelRequest(LabelRequest)
+    case labelReply(LabelReply)
 
     /// The sender's term; 0 for messages that are not for the Raft core.
     package var term: Term {
@@ -216,7 +218,7 @@ package enum Message: Equatable, Sendable {
         case .snapshotReply(let message): message.term
         case .timeoutNow(let message): message.term
         case .storeVerdict(let message): message.term
-        case .forwardedWrite, .forwardedReply, .peerRequest, .peerReply: 0
+        case .forwardedWrite, .forwardedReply, .peerRequest, .peerReply, .labelRequest, .labelReply: 0
         }
     }
 }
@@ -245,8 +247,14 @@ package enum MessageType: UInt8, Sendable, CaseIterable {
     case joinRequest = 48
     case joinReply = 49
     case timeoutNow = 50
+    /// Not sent to members that are known to lack ``HelloFeatures/addresses``.
+    case addressRequest = 52
+    case addressReply = 53
     /// Only sent to members that understand ``HelloFeatures/logEnd``.
     case storeVerdict = 56
+    /// Only sent to members that understand ``HelloFeatures/labels``.
+    case labelRequest = 57
+    case labelReply = 58
     case forwardedWrite = 64
     case forwardedReply = 65
     /// Only sent to members that understand ``HelloFeatures/questions``.

@@ -23,6 +23,8 @@ extension Message {
         case .forwardedReply(let reply): reply.isExpedited ? .expeditedReply : .forwardedReply
         case .peerRequest: .peerRequest
         case .peerReply: .peerReply
+        case .labelRequest: .labelRequest
+        case .labelReply: .labelReply
         }
     }
 
@@ -66,6 +68,8 @@ extension Message {
         case .forwardedReply(let message): message.writeBody(into: &buffer)
         case .peerRequest(let message): message.writeBody(into: &buffer)
         case .peerReply(let message): message.writeBody(into: &buffer)
+        case .labelRequest(let message): message.writeBody(into: &buffer)
+        case .labelReply(let message): message.writeBody(into: &buffer)
         }
     }
 
@@ -98,8 +102,10 @@ extension Message {
             self = .forwardedReply(reply)
         case .peerRequest: self = .peerRequest(try PeerRequest(from: &body))
         case .peerReply: self = .peerReply(try PeerReply(from: &body))
+        case .labelRequest: self = .labelRequest(try LabelRequest(from: &body))
+        case .labelReply: self = .labelReply(try LabelReply(from: &body))
         case .hello, .helloReply, .authenticationChallenge, .authenticationReply, .authenticationProof, .joinRequest,
-            .joinReply:
+            .joinReply, .addressRequest, .addressReply:
             throw .unknown(field: "message type", value: UInt64(frame.type.rawValue))
         }
         guard body.readableBytes == 0 else { throw .invalid("bytes after the end of a message") }

@@ -161,9 +161,9 @@ extension ProcessTests {
             try judge(history)
         }
 
-        /// A member changes address, keeping its directories, while a voter is down. Then only those two are left, and
-        /// the voter's log has the old address.
-        @Test func voterThatMissedAnAddressChangeDialsTheAnnouncedAddress() throws {
+        /// A member changes address, keeping its directories, while a voter is down. In the end only those two are
+        /// left.
+        @Test func voterThatMissedAnAddressChangeAsksAnotherMember() throws {
             // A voter that has just been killed must not count as silent before the move.
             let cluster = ClusterProcess(flags: ["-election-timeout", "2000-3000"])
             defer { extendLifetime(cluster) }
@@ -180,14 +180,14 @@ extension ProcessTests {
             _ = try poll(for: "word of it at the member that moves") {
                 try moving.members().first { $0.nodeId == moving.nodeName }?.address == address ? true : nil
             }
-            moving.signal(SIGTERM)
-            #expect(try moving.waitForExit() == .code(0))
-            try moving.start()
+            try poll(for: "its restart in \(moving.log)") { moving.log.contains("replication=\(address)") ? () : nil }
             try moving.waitUntilReady()
-            leader.kill()
             try away.start()
-            for node in [away, moving] { try node.waitUntilReady() }
-            #expect(away.log.contains("dialling the one that it announces"))
+            try away.waitUntilReady()
+            leader.kill()
+            try poll(for: "a write") {
+                (try? away.client().request("PUT", "/raw/a", body: "b"))?.status == 200 ? () : nil
+            }
         }
 
         /// A founder is removed and re-added, so its member id no longer matches its `-cluster` entry. It detects this

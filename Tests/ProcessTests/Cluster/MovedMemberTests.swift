@@ -17,7 +17,7 @@ extension ProcessTests {
                 self.network = network
                 shell = CommandShell(endpoints: (0..<2).map { "https://\(network.address($0)):8080" })
                 try succeed(
-                    "umask 077; echo root.$(vikdb secret) > root.token; vikdb certs "
+                    "umask 077; echo root.$(vikdb secret) > root.token; vikdb secret > secret; vikdb certs "
                         + (0..<3).map(network.address).joined(separator: " "))
                 nodes = try (0..<3).map { try start(node: $0, on: $0, founders) }
                 try succeed("vikdb put a b -timeout 60")
@@ -38,6 +38,7 @@ extension ProcessTests {
                     """
                     exec \(try network.prefix(machine).joined(separator: " ")) vikdb -node-id node\(node + 1) \
                       -data-dir \(directory ?? "node\(node + 1)") -root-token-file root.token \
+                      -cluster-secret-file secret \
                       -tls-cert-file \(files).pem -tls-key-file \(files).key \(flags)
                     """)
             }
@@ -98,7 +99,7 @@ extension ProcessTests {
             let change = "-new-addresses \(cluster.address(2))=\(cluster.address(3))"
             try cluster.succeed("cp -a node3 node3.original; vikdb put c d; vikdb certs \(cluster.network.address(3))")
             let clone = try cluster.start(node: 2, on: 3, "\(cluster.founders) \(change)")
-            let refusal = "node3 is recorded at \(cluster.address(2)), and replies at \(cluster.address(3))"
+            let refusal = "node3 is recorded at \(cluster.address(2)), and announces \(cluster.address(3))"
             try poll(for: "the refusal by both peers") {
                 cluster.nodes.prefix(2).allSatisfy { $0.errors.contains(refusal) } ? () : nil
             }
@@ -126,16 +127,27 @@ extension ProcessTests {
             let change = "-new-addresses \(cluster.address(2))=\(cluster.address(3))"
             let clone = try cluster.start(node: 2, on: 3, directory: "clone", "\(cluster.founders) \(change)")
             defer { clone.kill() }
-            _ = try waitForLine("announces an address that is not on record")
+            let warning = try waitForLine("and announces \(cluster.address(3))")
+            #expect(warning.contains("from=\(hosts[1])"), "\(warning)")
 
             let original = try cluster.start(node: 2, on: 2, cluster.founders)
             defer { original.kill() }
-            let warning = try waitForLine("connected from two addresses")
-            #expect(hosts.allSatisfy { warning.contains("=\($0) ") }, "\(warning)")
-            _ = try waitForLine(
-                "node3 is running at \(cluster.address(2)), so the one at \(cluster.address(3)) is a copy")
+            try cluster.waitUntilReady(machine: 2)
             try cluster.stop(cluster.nodes[1])
             try cluster.succeed("vikdb put e f")
+        }
+
+        @Test func nodeThatIsMovedToAnotherMachineSaysHowToGoOn() throws {
+            let cluster = try Cluster()
+            try cluster.succeed("vikdb add node3 \(cluster.address(3)); vikdb certs \(cluster.network.address(3))")
+            let former = try cluster.start(node: 2, on: 2, cluster.founders)
+            let flag = try poll(for: "the advice in \(former.errors)") {
+                former.errors.firstMatch(of: /start it with (-new-addresses \S+)\. To keep/)?.1
+            }
+            try cluster.stop(former)
+            let moved = try cluster.start(node: 2, on: 3, "\(cluster.founders) \(flag)")
+            defer { moved.kill() }
+            try cluster.expectMovedNodeToVote()
         }
 
         @Test func memberWithALostDiskAndANewAddressRejoinsWithJoin() throws {

@@ -45,17 +45,16 @@ extension ProcessTests {
 
         /// A wiped follower receives a snapshot through a proxy that cuts the connection at random points. The transfer
         /// resumes each time, resending at most the window of 32 chunks.
-        @Test func interruptedTransferResumesInsteadOfStartingOver() throws {
+        @Test(.needs(.virtualNetwork)) func interruptedTransferResumesInsteadOfStartingOver() throws {
             let cuts = Repetitions.count("VIK_CUTS", default: 2)
             let stateBytes = Repetitions.count("VIK_STATE_MB", sample: 8, exhaustive: 16) << 20
             let seed = Seeds.list(1)[0]
             // A new leader would start over.
-            let cluster = ClusterProcess(
-                flags: [
-                    "-log-segment-size", "1048576", "-memtable-max-size", "1048576", "-log-tail-entries", "10",
-                    "-watch-history", "0",
-                    "-snapshot-rate", "0", "-election-timeout", "3000-4000",
-                ])
+            let flags = [
+                "-log-segment-size", "1048576", "-memtable-max-size", "1048576", "-log-tail-entries", "10",
+                "-watch-history", "0", "-snapshot-rate", "0", "-election-timeout", "3000-4000",
+            ]
+            let cluster = ClusterProcess(flags: flags)
             defer { extendLifetime(cluster) }
             try cluster.start()
             let filling = Filling(cluster, valueBytes: 1_000)
@@ -77,18 +76,24 @@ extension ProcessTests {
             // Random digits and letters compress to two thirds of their size.
             var random = SplitMix64(seed: seed)
             let points = (0..<cuts).map { _ in Int(random.next() % UInt64(filling.writtenBytes / 2)) }.sorted()
-            let port = try #require(try leader.members().first { $0.nodeId == lost.nodeName }?.port)
-            let proxy = try CuttingProxy(to: port, cuttingAfter: zip(points, [0] + points).map { $0 - $1 })
-            // The others dial the proxy, while the node itself still knows its own port from -cluster.
+            let proxy = try CuttingProxy(cuttingAfter: zip(points, [0] + points).map { $0 - $1 })
             let moved = try leader.administer(
-                "POST", "members", #"{"node_id":"\#(lost.nodeName)","address":"127.0.0.1:\#(proxy.port)"}"#)
+                "POST", "members", #"{"node_id":"\#(lost.nodeName)","address":"localhost:\#(proxy.port)"}"#)
             try #require(moved.status == 200, "\(moved.text)")
+            // That name leads the others to the proxy, and the node itself to the address behind it.
+            let hosts = lost.directory + "/hosts"
+            TextFile.write("\(CuttingProxy.target) localhost\n", to: hosts)
+            let behindProxy = NodeProcess(
+                nodeName: lost.nodeName, apiPort: lost.apiPort, directory: lost.directory,
+                prefix: ["unshare", "--mount", "sh", "-c", #"mount --bind "$0" /etc/hosts && exec "$@""#, hosts],
+                flags: flags + ["-node-id", lost.nodeName, "-join", cluster.replicationAddresses])
+            defer { behindProxy.kill() }
 
             let sentBefore = try leader.metric("vikdb_peer_sent_bytes_total")
             let start = monotonicNanoseconds()
-            try lost.start()
-            try Self.waitForSnapshot(at: lost, within: 120)
-            try lost.waitUntilReady()
+            try behindProxy.start()
+            try Self.waitForSnapshot(at: behindProxy, within: 120)
+            try behindProxy.waitUntilReady()
             let seconds = secondsSince(start)
             let sent = try leader.metric("vikdb_peer_sent_bytes_total") - sentBefore
             let compressed = try leader.metric("vikdb_snapshot_sent_bytes_total")

@@ -95,7 +95,7 @@ extension ProcessTests {
             let flags = [
                 "-node-id", "a", "-cluster", address, "-advertise-replication", address, "-replication-port", "\(port)",
             ]
-            let open = ["-addr", "127.0.0.1:\(Ports.take())", "-data-dir", directory.path + "/open"]
+            let open = ["-addr", ":\(Ports.take())", "-data-dir", directory.path + "/open"]
             expectRejected(
                 try Finished(Program.vikdb, flags + open), with: 1, naming: "-cluster-secret-file")
             TextFile.write(try Finished(Program.vikdb, ["secret"]).output, to: secret)

@@ -24,15 +24,17 @@ final class CuttingProxy: Sendable {
     private let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
     private let state: Shared<State>
 
-    /// - Parameter target: the replication port of a node on this machine.
-    init(to target: Int, cuttingAfter budgets: [Int]) throws {
+    /// The address at which the node listens, on the same port as the proxy.
+    static let target = "127.0.0.2"
+
+    init(cuttingAfter budgets: [Int]) throws {
         state = Shared(State(budgets: budgets))
         _ = try ServerBootstrap(group: group)
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
             .childChannelOption(.autoRead, value: false)
-            .childChannelInitializer { [state] socket in
+            .childChannelInitializer { [state, port] socket in
                 socket.eventLoop.makeCompletedFuture {
-                    try socket.pipeline.syncOperations.addHandler(DialledRelay(to: target, state))
+                    try socket.pipeline.syncOperations.addHandler(DialledRelay(to: port, state))
                 }
             }
             .bind(host: "127.0.0.1", port: port).wait()
@@ -109,7 +111,7 @@ private final class DialledRelay: Relay {
     override func handlerAdded(context: ChannelHandlerContext) {
         super.handlerAdded(context: context)
         ClientBootstrap(group: context.eventLoop)
-            .connect(host: "127.0.0.1", port: target)
+            .connect(host: CuttingProxy.target, port: target)
             .assumeIsolated()
             .whenComplete { self.dialled($0) }
     }

@@ -61,6 +61,8 @@ enum WireProperties {
         case .hello: FrameEncoder.write(hello: try Hello(from: frame), into: &result)
         case .helloReply: FrameEncoder.write(helloReply: try Hello(from: frame), into: &result)
         case .joinRequest: FrameEncoder.write(try JoinRequest(from: frame), into: &result)
+        case .addressRequest: FrameEncoder.write(try AddressRequest(from: frame), into: &result)
+        case .addressReply: FrameEncoder.write(try AddressReply(from: frame), into: &result)
         case .joinReply: FrameEncoder.write(try JoinReply(from: frame), into: &result)
         default:
             let message = try Message(from: frame)

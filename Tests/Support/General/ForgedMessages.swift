@@ -71,7 +71,8 @@ package enum ForgedMessages {
             case .leased: wide(0, 9, 18) + [Field(offset: 26, width: 2)]
             case .notApplied, .unknown: wide(0)
             }
-        case .peerRequest: return wide(0)
+        case .peerRequest, .labelReply: return wide(0)
+        case .labelRequest: return wide(0, 8)
         case .peerReply(let answer):
             if case .changed = answer.outcome { return wide(0, 9) }
             return wide(0)

@@ -5,7 +5,8 @@ extension MessageType {
     /// The state of a connection that allows frames of this type.
     package var mode: FrameDecoder.Mode {
         switch self {
-        case .hello, .joinRequest: .hello
+        case .hello, .joinRequest, .addressRequest: .hello
+        case .addressReply: .addressReply
         case .helloReply: .helloReply
         case .joinReply: .joinReply
         case .authenticationChallenge: .authenticationChallenge

@@ -25,12 +25,15 @@ package final class SimulatedNode {
     /// `-new-addresses`
     var addressChanges = AddressChanges()
     /// What its last process has passed on to the next.
-    var membersToAsk: [HostPort] = []
+    var restart = StartPlanner.Restart()
     /// The reply for which its start has waited, and the number of that start.
     var joinReply: JoinedMember?
     var startAttempt = 0
-    /// It runs at an address that nobody has added, and no operator corrects that.
-    var isClone = false
+    /// The real member, while a clone runs in its place.
+    var original: (store: ShelvedStore, changes: AddressChanges)?
+    /// Further addresses of this machine. An alias leads to its process wherever that listens.
+    var localAddresses: Set<String> = []
+    var aliases: Set<String> = []
     var disk = MemoryFileSystem()
     var process: SimulatedProcess?
     var store = StoreID.zero
@@ -136,6 +139,9 @@ final class SimulatedProcess {
     let own: OwnMember
     let identity: MemberIdentity
     var checksIdentityFrom: UInt64 = 0
+    var isRestarting = false
+    /// Since when it has had a wrong address for itself, or for a member.
+    var misplacedSince: UInt64?
     let log: LogStore
     let engine: Engine
     let executor = SimulatedExecutor()
@@ -175,8 +181,6 @@ final class SimulatedProcess {
     var firstSecondEndsAt: UInt64 = 0
     /// As of the previous turn.
     var seenConfiguration: Configuration?
-    /// The reply to the last accepted dial of each peer, by position.
-    var replies: [Int: Hello] = [:]
     /// The positions of the peers to which the connection for entries is stuck behind a lost frame.
     var stuckAppendLinks: Set<Int> = []
     /// The early replies of the current turn, and the results of earlier ones whose entries are not applied here yet.
@@ -213,10 +217,13 @@ final class SimulatedProcess {
         seenTerm = shell.core.term
         seenCommit = shell.core.commit
         seenApplied = shell.applied
+        sender.firstPeers = firstPeers
         shell.onEarlyReply = earlyReplies.append
     }
 
-    func listens(at dialled: String) -> Bool { dialled == address }
+    func listens(at dialled: String) -> Bool { dialled == address || node.aliases.contains(dialled) }
+
+    func takeQuestion() -> (request: AddressRequest, addresses: [String])? { sender.question.take() }
 
     func takeMessages() -> [(message: Message, member: MemberID)] {
         sender.takeAll()
@@ -246,14 +253,6 @@ final class SimulatedProcess {
 
     func decide(on reply: Hello, dialling member: MemberID, at address: String) -> Handshake.DiallerDecision {
         handshake(receiving: reply).decideAsDialler(of: member, at: address, on: .control)
-    }
-
-    /// Whether it may use a connection to `address`, where a member has sent this reply.
-    func trusts(_ address: String, _ reply: Hello) -> Bool {
-        if self.address(of: reply.member) == address { return true }
-        return AnnouncedAddress.isTrusted(
-            in: reply, local: shell.localHello(to: reply.member),
-            isOnRecord: shell.core.isOnRecord(reply.store, of: reply.member))
     }
 
     func handshake(receiving hello: Hello) -> Handshake {

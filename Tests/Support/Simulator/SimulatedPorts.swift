@@ -52,6 +52,8 @@ final class SimulatedSender: PeerSender {
     private(set) var snapshotReceivers: Set<MemberID> = []
     /// The peers it dials and accepts, with their addresses; nil means the peers it knew at startup.
     private(set) var peers: [MemberID: String]?
+    var question: (request: AddressRequest, addresses: [String])?
+    var firstPeers: [MemberID: String] = [:]
     private var movedPeers: Set<MemberID> = []
 
     func send(_ message: Message, to member: MemberID) {
@@ -59,10 +61,14 @@ final class SimulatedSender: PeerSender {
     }
 
     func setPeers(_ members: [Member]) {
-        let former = peers ?? [:]
+        let former = peers ?? firstPeers
         peers = Dictionary(members.map { ($0.id, $0.address) }, uniquingKeysWith: { $1 })
         movedPeers.formUnion(members.filter { former[$0.id] ?? $0.address != $0.address }.map(\.id))
         snapshotReceivers.formIntersection(members.map(\.id))
+    }
+
+    func askForAddresses(_ request: AddressRequest, at addresses: [String]) {
+        question = (request, addresses)
     }
 
     func takeMovedPeers() -> Set<MemberID> {

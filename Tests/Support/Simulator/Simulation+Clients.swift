@@ -158,6 +158,7 @@ extension Simulation {
 
     /// - Parameter fromDisk: whether a job of the disk lane has just sent them.
     func takeReplies(fromDisk: Bool = false) {
+        guard !isUnchecked else { return }
         for sink in clients.sinks {
             for reply in sink.replies.takeAll() {
                 guard clients.unanswered.removeValue(forKey: reply.requestID) != nil else {

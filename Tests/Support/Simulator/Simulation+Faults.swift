@@ -9,6 +9,7 @@ import VikWire
 extension Simulation {
     func startFaults() {
         isFaulty = true
+        hasOperator = true
         scheduleFault()
         if profile.requestsChecks { scheduleRequestedCheck() }
         if profile.restoresBackups { scheduleBackup() }
@@ -83,6 +84,7 @@ extension Simulation {
         case .changeMembers: changeMembers()
         case .replaceMember: replaceMember()
         case .moveMember: moveMember()
+        case .clone: cloneMember(node)
         case .shrinkQuorum: shrinkQuorum()
         case .handOver: handOver()
         case .cutSnapshots:
@@ -147,6 +149,7 @@ extension Simulation {
         hostility.delay = 50...400
         hostility.syncTime = 100...2_000
         for node in nodes {
+            if node.original != nil { crash(node, restartAfter: nil) }
             node.slowness = 1
             for lane in node.process?.lanes ?? [] {
                 lane.hangsUntil = 0

@@ -32,15 +32,14 @@ extension Simulation {
     /// Nil if the node must first ask. It then starts again once it has the reply.
     func identify(_ node: SimulatedNode, store: StoreID, _ recovered: RecoveredNode) throws(StorageError) -> OwnMember?
     {
-        var planner = StartPlanner(
-            flags(of: node), store: store, stored: recovered.state.configurations.last?.configuration)
+        var planner = StartPlanner(flags(of: node), store: store, recovered)
         planner.founders = try readFoundersFile(of: node, hasEntries: recovered.state.lastIndex > 0)
-        planner.membersToAsk = node.membersToAsk
+        planner.restart = node.restart
         do throws(StartError) {
             switch try planner.plan(reply: node.joinReply.take()) {
             case .standalone: fail("\(node.nodeName) starts without its cluster")
             case .found(let own), .resume(let own):
-                node.membersToAsk = []
+                node.restart = StartPlanner.Restart()
                 if own.id == node.member { return own }
                 fail("\(node.nodeName) takes itself for member \(own.id), but is \(node.member)")
             case .ask(let question):
@@ -113,7 +112,7 @@ extension Simulation {
                 guard verdict != .carryOn, reply.id == node.member else { return }
                 // The operator of a founder that has moved replaces -cluster with -join, as the manual says.
                 if case .isElsewhere = verdict { node.isFounder = false }
-                node.membersToAsk = members
+                node.restart = StartPlanner.Restart(membersToAsk: members)
                 crash(node, restartAfter: draw(1_000...10_000))
             }
         }

@@ -1,3 +1,4 @@
+import VikDB
 import VikNode
 import VikService
 import VikServiceTestSupport
@@ -48,59 +49,6 @@ extension Simulation {
             coverage[.membersReplaced] += 1
             ask(.remove(nodeName: leaving.nodeName), at: leader)
         }
-    }
-
-    /// One voter goes down for a long time. Another is then given a new address, and restarts there once it knows.
-    func moveMember() {
-        guard let configuration = oracle.configuration, let leader = leaderPosition else { return }
-        let others = voters(of: configuration).nodes.filter { $0.position != leader && $0.process != nil }
-            .shuffled(using: &random)
-        guard let away = others.first else { return }
-        // If there is no other voter to move, the leader moves.
-        let moving = others.count > 1 ? others[1] : nodes[leader]
-        crash(away, restartAfter: draw(3_000_000...8_000_000))
-        move(moving, askedAt: leader)
-    }
-
-    /// Requests a new address for a node, which leaves its old address as soon as that entry is on its disk.
-    package func move(_ node: SimulatedNode, askedAt leader: Int) {
-        nextPort += 1
-        let address = "\(node.nodeName):\(nextPort)"
-        ask(.setMember(nodeName: node.nodeName, address: address, becomesVoter: true), at: leader)
-        awaitMove(of: node, to: address, attempts: 30, whileFaulty: isFaulty)
-    }
-
-    private func awaitMove(of node: SimulatedNode, to address: String, attempts: Int, whileFaulty: Bool) {
-        schedule(after: 50_000) { [unowned self] in
-            // Once the faults have ended, it stays where it is.
-            guard attempts > 0, isFaulty == whileFaulty else { return }
-            guard let core = node.process?.shell.core, !node.isPaused,
-                let known = core.committedConfiguration, known.index <= core.applicable,
-                known.configuration.member(node.member)?.address == address
-            else { return awaitMove(of: node, to: address, attempts: attempts - 1, whileFaulty: whileFaulty) }
-            coverage[.membersMoved] += 1
-            trace.note(21, UInt64(node.position), text: "\(node.nodeName) moves to \(address)")
-            crash(node, restartAfter: draw(10_000...500_000))
-        }
-    }
-
-    /// A peer has refused the address of a process. If its move was left unfinished, the operator now finishes it.
-    func noteRefusedAddress(of process: SimulatedProcess) {
-        let node = process.node
-        guard !node.isClone, !node.isFormer, node.addressChanges.isEmpty,
-            let recorded = oracle.configuration?.member(node.member)?.address, recorded != process.address
-        else { return }
-        trace.note(21, UInt64(node.position), text: "\(node.nodeName) is brought to \(recorded)")
-        node.addressChanges = AddressChanges(from: process.address, to: recorded)
-        at(process, after: draw(10_000...200_000)) { [unowned self] in crash(node, restartAfter: draw(10_000...100_000))
-        }
-    }
-
-    /// Starts a stopped node at another address. To its peers that is a clone of a machine that is off.
-    package func startAsClone(_ node: SimulatedNode, at address: String) {
-        node.isClone = true
-        node.addressChanges = AddressChanges(from: node.address, to: address)
-        restart(node.position)
     }
 
     /// A leader removes the only other voter while that voter is unresponsive and reads are waiting for it.
@@ -178,7 +126,8 @@ extension Simulation {
         node.isFounder = false
         node.isFormer = false
         node.addressChanges = AddressChanges()
-        node.membersToAsk = []
+        node.restart = StartPlanner.Restart()
+        node.aliases = []
         node.member = .none
         // It may have been added again meanwhile.
         if let member = oracle.configuration?.members.first(where: { $0.nodeName == node.nodeName }) {
@@ -186,11 +135,5 @@ extension Simulation {
             node.member = member.id
             schedule(after: draw(1_000...300_000)) { [unowned self] in start(node) }
         }
-    }
-}
-
-extension AddressChanges {
-    init(from old: String, to new: String) {
-        self.init([(try! HostPort.parse(old), try! HostPort.parse(new))])
     }
 }

@@ -108,17 +108,10 @@ extension Simulation {
     func scheduleConnecting(_ process: SimulatedProcess, after delay: UInt64) {
         at(process, after: delay) { [unowned self] in
             for peer in nodes where peer !== process.node { dial(peer, from: process) }
-            endUntrustedConnections(of: process)
             followSnapshotWishes(of: process)
             followAppendLinks(of: process)
+            attendToAddresses(of: process)
             scheduleConnecting(process, after: draw(20_000...60_000))
-        }
-    }
-
-    private func endUntrustedConnections(of process: SimulatedProcess) {
-        for peer in nodes where process.connected[peer.position] != nil {
-            guard let reply = process.replies[peer.position], !process.trusts(reply.address, reply) else { continue }
-            disconnect(process, from: peer, after: 0)
         }
     }
 
@@ -147,12 +140,10 @@ extension Simulation {
         arrive(.peer(.appendsCutOff(peer.member)), at: process)
     }
 
-    /// The member that the process expects at `target`'s address. It dials the address in its log and, if the peer has
-    /// connected to it, the address that the peer advertises.
+    /// The member that the process expects at an address that leads to `target`.
     private func dialled(by process: SimulatedProcess, at target: SimulatedProcess) -> MemberID? {
         let member = target.node.member
-        let isConnected = target.connected[process.node.position] == process.number
-        if process.address(of: member) == target.address || (isConnected && process.knows(member)) { return member }
+        if process.address(of: member).map(target.listens) == true { return member }
         return process.members(at: target.address).min()
     }
 
@@ -183,13 +174,15 @@ extension Simulation {
         let acknowledged = process.shell.core.acknowledgedLog(of: member)
         let hello = process.hello(to: member)
         guard let answer = reply(to: hello, at: target) else { return }
-        let decision = process.decide(on: answer, dialling: member, at: target.address)
+        let decision = process.decide(on: answer, dialling: member, at: process.address(of: member)!)
         if case .close = decision, mustRetire(process, dialling: member, at: target) {
             fail("\(process.node.nodeName) does not retire for its successor")
         }
+        // The acceptor has noted the call, even if the dialler closes.
+        if case .close = decision, target.handshake(receiving: hello).decideAsAcceptor() == .accept {
+            arrive(.peer(.peerAccepted(hello)), at: target)
+        }
         guard decision == .accept else { return report(decision, on: answer, to: process, dialling: member) }
-        guard process.trusts(target.address, answer) else { return noteRefusedAddress(of: target) }
-        process.replies[peer.position] = answer
         if process.node.isFormer != peer.isFormer {
             fail("\(process.node.nodeName) talks to a member of another cluster")
         }
@@ -212,6 +205,9 @@ extension Simulation {
         switch decision {
         case .reject(.predecessor, _), .reject(.otherCluster, _): coverage[.otherClustersRejected] += 1
         case .reject(.successor, _): arrive(.peer(.unknownToPeer(hello)), at: target)
+        case .reject(.otherAddress, _):
+            coverage[.addressesRejected] += 1
+            arrive(.peer(.addressRejected(hello)), at: target)
         case .reject(.otherStore, _): coverage[.storesRejected] += 1
         case .reject(let rejection, _) where rejection.mayBeMember:
             arrive(.peer(.acquainted(hello)), at: target)
@@ -250,8 +246,12 @@ extension Simulation {
     /// Closes connections to and from former peers, and to the old addresses of peers that have moved.
     func dropFormerPeers(of process: SimulatedProcess) {
         let moved = process.takeMovedPeers()
-        for peer in nodes where moved.contains(peer.member) && process.connected[peer.position] != nil {
-            disconnect(process, from: peer, after: 0)
+        for peer in nodes where moved.contains(peer.member) {
+            if process.connected[peer.position] != nil { disconnect(process, from: peer, after: 0) }
+            guard let other = peer.process, other.connected[process.node.position] == process.number,
+                !process.shell.localHello(to: peer.member).admitsPeer(at: other.address)
+            else { continue }
+            disconnect(other, from: process.node, after: draw(0...5_000))
         }
         for peer in nodes where peer !== process.node && !process.knows(peer.member) {
             if process.connected[peer.position] != nil { disconnect(process, from: peer, after: 0) }

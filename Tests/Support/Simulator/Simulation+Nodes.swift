@@ -41,7 +41,7 @@ extension Simulation {
                 if segmentFiles(node.disk) > segmentsBefore { coverage[.tornTail] += 1 }
                 if recovered.state.lastIndex > recovered.engine.appliedIndex { coverage[.logReplayed] += 1 }
             }
-            checkRecovered(recovered, of: node, stores.id)
+            if !isUnchecked { checkRecovered(recovered, of: node, stores.id) }
             node.store = stores.id
             guard let own = try identify(node, store: stores.id, recovered) else {
                 // The next attempt opens the stores again.
@@ -54,9 +54,8 @@ extension Simulation {
                 recovered: recovered, hasRootToken: node.position == 0 && profile.http?.hasRootToken == true,
                 options: isForgetful ? hostility.nodeOptions.withoutHistory : hostility.nodeOptions,
                 seed: random.next(),
-                clock: makeClock(), wallClock: profile.http == nil ? nil : makeWallClock())
+                clock: makeClock(), wallClock: profile.http == nil ? exactWallClock : makeWallClock())
             node.process = process
-            node.addressChanges = AddressChanges()
             node.hasRun = true
             if node.isFormer {
                 process.successorRepliesAt = now + draw(0...900_000)
@@ -81,6 +80,11 @@ extension Simulation {
         } catch {
             if !noticeOlderLog(of: node, error) { fail("\(node.nodeName) cannot open its stores: \(error)") }
         }
+    }
+
+    private var exactWallClock: (() -> UnixTime)? {
+        guard profile.logsTime else { return nil }
+        return { [unowned self] in UnixTime(seconds: 1_800_000_000 + now / 1_000_000) }
     }
 
     func open(_ node: SimulatedNode) throws(StorageError) -> RecoveredNode {
@@ -183,6 +187,7 @@ extension Simulation {
         checkEarlyReplies(of: process)
         followSnapshotWishes(of: process)
         dropFormerPeers(of: process)
+        followAddresses(of: process)
         if !process.node.isFormer { staff() }
         queueJobs(of: process)
         // The loop posts to itself too.
@@ -194,6 +199,9 @@ extension Simulation {
         if let failure = process.shell.failure {
             if case .retired = failure {
                 retire(process.node, because: failure)
+            } else if isUnchecked {
+                if case .otherHistory? = core.storeLoss { coverage[.otherHistoriesFound] += 1 }
+                crash(process.node, restartAfter: nil)
             } else if case .rolledBack = failure, process.node.rollback != nil {
                 noticeRollback(of: process, failure)
             } else if process.node.expectsFailure {
@@ -267,6 +275,7 @@ extension Simulation {
         if let keep { node.disk.crash(keep: keep, using: &random) }
         // Detach the disk, so that the process cannot clean it up when its last reference is released.
         node.disk = node.disk.copy()
+        restoreOriginal(of: node)
         if let delay { scheduleStart(of: node, after: delay) }
     }
 

@@ -76,6 +76,7 @@ extension Simulation {
         }
         proveEndings()
         judgeHistory()
+        if profile.logsTime { splitHistory() }
     }
 
     /// Ends all faults without restarting the nodes that are down. If a sufficiently up-to-date majority is running, it

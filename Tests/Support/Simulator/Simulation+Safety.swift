@@ -36,8 +36,9 @@ extension Simulation {
             }
         case .append, .heartbeat, .heartbeatReply: node.claims.claim(term: message.term)
         case .voteRequest, .readIndexRequest, .readIndexReply, .snapshotOffer, .snapshotChunk, .snapshotEnd,
-            .timeoutNow, .storeVerdict, .forwardedReply, .peerReply:
+            .timeoutNow, .storeVerdict, .forwardedReply, .peerReply, .labelRequest:
             break
+        case .labelReply(let reply): if reply.label != nil { coverage[.labelsCompared] += 1 }
         case .forwardedWrite: coverage[.writesForwarded] += 1
         case .peerRequest(let request): if case .change = request.subject { coverage[.changesForwarded] += 1 }
         }
@@ -55,6 +56,7 @@ extension Simulation {
     // MARK: Steps
 
     func observe(_ process: SimulatedProcess) {
+        guard !isUnchecked else { return }
         let core = process.shell.core
         defer { process.seenConfiguration = core.configuration }
         check { () throws(Violation) in

@@ -39,6 +39,10 @@ package final class Simulation {
     /// The current network and disk fault settings: the profile's, or none.
     var hostility: SimulationProfile
     var isFaulty = false
+    /// Whether Raft's assumptions are broken on purpose, so that the oracle must not look.
+    var isUnchecked: Bool = false
+    /// Whether addresses get corrected by hand. A scenario does that itself.
+    var hasOperator: Bool = false
     /// Whether a scenario has given the checks of the copies something to find.
     var hasPlantedFault: Bool = false
     private var nextProcessNumber = 1
@@ -148,7 +152,7 @@ package final class Simulation {
     // MARK: Checks
 
     func fail(_ text: String) {
-        guard violation == nil else { return }
+        guard violation == nil, !isUnchecked else { return }
         violation = "at \(now) us: \(text)"
         trace.note(1, text: "VIOLATION \(text)")
     }

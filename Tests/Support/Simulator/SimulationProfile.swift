@@ -32,6 +32,8 @@ package struct SimulationProfile: Sendable {
     package var restoresBackups = false
     /// At the end, a majority of the disks appear lost for good: see ``Simulation/loseMajority()``.
     package var losesMajority = false
+    /// Leaders log their time, as they always do for clients that speak HTTP. The run ends with a split history.
+    package var logsTime: Bool = false
     /// An operator starts checks of the copies, besides the scheduled ones.
     var requestsChecks: Bool = false
 
@@ -86,11 +88,13 @@ package struct SimulationProfile: Sendable {
         case changeMembers
         /// While one member is down for a long time, another is replaced by a new one.
         case replaceMember
-        /// While one voter is down for a long time, another moves to a new address.
+        /// A voter moves to a new address, often while another is down for a long time.
         case moveMember
         /// The only other voter is removed while reads wait for its confirmation.
         case shrinkQuorum
         case handOver
+        /// A copy of a member runs at another address.
+        case clone
     }
 
     /// A fault-free profile of `nodeCount` nodes with small files and caches, for scenarios that inject their own
@@ -119,6 +123,7 @@ package struct SimulationProfile: Sendable {
         nodeOptions.raft.appendBytes = 4 << 10
         nodeOptions.requestWait = 80
         nodeOptions.leaderWait = 40
+        nodeOptions.labelLookupTimeout = 30
         nodeOptions.housekeepingInterval = 15
         nodeOptions.optionalFounderWait = 30
         nodeOptions.loneFounderWait = 30
@@ -206,6 +211,7 @@ package struct SimulationProfile: Sendable {
         if isBootstrapCalm, nodeCount > 1, chance(30) { scatterFounders() }
         nodeOptions.maxDirectOperations = [0, 2, 16].randomElement(using: &random)!
         if chance(40) { drawHistory(&random) }
+        logsTime = chance(50)
         drawChecks()
     }
 

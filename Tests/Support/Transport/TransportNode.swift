@@ -46,6 +46,7 @@ package final class TransportNode: Sendable {
         package var greeted: [Hello] = []
         /// Peers that reported that this node is not a member.
         package var unknownTo: [Hello] = []
+        package var addresses: [AddressReply] = []
         package var joinRequests: [JoinRequest] = []
         /// Peers that said that another store is on record for this node.
         package var rejectedBy: [Hello] = []
@@ -109,6 +110,18 @@ package final class TransportNode: Sendable {
 
         func transportIsUnknown(to peer: Hello) {
             node.seen.withLock { $0.unknownTo.append(peer) }
+        }
+
+        func transportRejectedAddress(of caller: Hello) {}
+
+        func transportReceived(_ addresses: AddressReply) {
+            node.seen.withLock { $0.addresses.append(addresses) }
+        }
+
+        func addressReply(to request: AddressRequest) -> AddressReply? {
+            guard request.clusterID == local.clusterID else { return nil }
+            return AddressReply(
+                clusterID: local.clusterID, configurationIndex: 1, lastIndex: 1, lastTerm: 1, places: [])
         }
 
         func transportFoundSuccessor(cause: String) {}
@@ -203,6 +216,10 @@ package final class TransportNode: Sendable {
             for message in messages { transport.send(message, to: member) }
             transport.flush()
         }
+    }
+
+    package func askForAddresses(_ request: AddressRequest, at addresses: [HostPort]) async throws {
+        try await onLoop { $0.askForAddresses(request, at: addresses) }
     }
 
     package func openSnapshotConnection(to member: MemberID) async throws {

@@ -154,7 +154,29 @@ enum GoldenSamples {
             ("configuration-alone", .configuration(alone)),
             ("configuration-fifteen", .configuration(fifteen)),
         ] + messages + ofVersion2 + questions + ofVersion3 + ofVersion4 + ofVersion5 + ofVersion6 + ofVersion7
-        + health + ofVersion8 + ofVersion9 + ofVersion10 + ofVersion11 + ofVersion12 + checks
+        + health + ofVersion8 + ofVersion9 + ofVersion10 + ofVersion11 + ofVersion12 + checks + members
+
+    private static let members: [(name: String, value: GoldenValue)] = [
+        ("address-request", .addressRequest(AddressRequest(clusterID: clusterID))),
+        (
+            "address-reply",
+            .addressReply(
+                AddressReply(
+                    clusterID: clusterID, configurationIndex: 812, lastIndex: 1_002, lastTerm: 7,
+                    places: [
+                        .init(member: ids[0], address: addresses[0]),
+                        .init(member: ids[1], address: addresses[1], next: "10.0.0.9:8081"),
+                    ]))
+        ),
+        ("label-request", .message(.labelRequest(LabelRequest(id: 42, index: 1_002)))),
+        (
+            "label-reply",
+            .message(
+                .labelReply(
+                    LabelReply(id: 42, label: EntryLabel(entry: 1_002, labelIndex: 990, time: 1_800_000_000))))
+        ),
+        ("label-reply-unknown", .message(.labelReply(LabelReply(id: 42, label: nil)))),
+    ]
 
     private static let ofVersion12: [(name: String, value: GoldenValue)] = {
         func entry(_ proposal: Proposal) -> GoldenValue { .entry(Entry.batch(from: 1_003, term: 7, [proposal])[0]) }

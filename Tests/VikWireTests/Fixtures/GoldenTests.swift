@@ -19,7 +19,7 @@ struct GoldenTests {
     private static let golden = [
         "protocol-1", "protocol-2", "protocol-2-questions", "protocol-3", "protocol-4", "protocol-5", "protocol-6",
         "protocol-7", "protocol-7-health", "protocol-8", "protocol-9", "protocol-10", "protocol-11", "protocol-12",
-        "protocol-12-checks",
+        "protocol-12-checks", "protocol-12-members",
     ].map(Fixtures.folder).flatMap(GoldenFile.read)
 
     @Test func theFileHasAllOfThem() {
@@ -37,6 +37,8 @@ struct GoldenTests {
             case .hello: types.insert(.hello)
             case .helloReply: types.insert(.helloReply)
             case .joinRequest: types.insert(.joinRequest)
+            case .addressRequest: types.insert(.addressRequest)
+            case .addressReply: types.insert(.addressReply)
             case .joinReply: types.insert(.joinReply)
             case .message(let message): types.insert(message.type)
             case .entry, .command, .configuration: break

@@ -15,6 +15,8 @@ enum GoldenValue: Equatable {
     case helloReply(Hello)
     case joinRequest(JoinRequest)
     case joinReply(JoinReply)
+    case addressRequest(AddressRequest)
+    case addressReply(AddressReply)
     case message(Message)
     /// An entry, as in appends and in the log.
     case entry(Entry)
@@ -32,6 +34,8 @@ enum GoldenValue: Equatable {
         case .helloReply(let hello): FrameEncoder.write(helloReply: hello, into: &buffer)
         case .joinRequest(let request): FrameEncoder.write(request, into: &buffer)
         case .joinReply(let reply): FrameEncoder.write(reply, into: &buffer)
+        case .addressRequest(let request): FrameEncoder.write(request, into: &buffer)
+        case .addressReply(let reply): FrameEncoder.write(reply, into: &buffer)
         case .message(let message): FrameEncoder.write(message, into: &buffer)
         case .entry(let entry): buffer = entry.bytes
         case .command(let operations):
@@ -65,6 +69,8 @@ enum GoldenValue: Equatable {
         case .helloReply: return .helloReply(try Hello(from: try frame(.helloReply)))
         case .joinRequest: return .joinRequest(try JoinRequest(from: try frame(.hello)))
         case .joinReply: return .joinReply(try JoinReply(from: try frame(.joinReply)))
+        case .addressRequest: return .addressRequest(try AddressRequest(from: try frame(.hello)))
+        case .addressReply: return .addressReply(try AddressReply(from: try frame(.addressReply)))
         case .message(let message): return .message(try Message(from: try frame(.messages(message.channel))))
         case .entry:
             let entry = try Entry(from: &buffer)
@@ -95,6 +101,11 @@ extension GoldenValue: CustomStringConvertible {
         case .joinRequest(let request): "join request, store \(request.store), label \"\(request.nodeName)\""
         case .joinReply(.unknown): "join reply, no such member"
         case .joinReply(.member(let id, let configuration)): "join reply, member \(id) of " + describe(configuration)
+        case .addressRequest(let request): "address request, cluster \(request.clusterID)"
+        case .addressReply(let reply):
+            "address reply, cluster \(reply.clusterID), configuration \(reply.configurationIndex), log to "
+                + "\(reply.lastIndex) of term \(reply.lastTerm)"
+                + reply.places.map { ", \($0.member) at \($0.address) moving to \($0.next ?? "none")" }.joined()
         case .message(let message): describe(message)
         case .entry(let entry): describe(entry)
         case .command(let operations): "command: " + describe(operations)
@@ -177,6 +188,10 @@ private func describe(_ message: Message) -> String {
             }
         return type + ", transfer \(reply.transfer), \(outcome)"
     case .timeoutNow: return type
+    case .labelRequest(let request): return type + ", id \(request.id), entry \(request.index)"
+    case .labelReply(let reply):
+        let label = reply.label.map { "entry \($0.entry) has the label \($0.labelIndex) of \($0.time.seconds)" }
+        return type + ", id \(reply.id), \(label ?? "unknown")"
     case .storeVerdict(let verdict): return type + ", \(verdict.finding)"
     case .forwardedWrite(let write): return type + ", \(write.id)"
     case .forwardedReply(let reply): return type + ", \(reply)"

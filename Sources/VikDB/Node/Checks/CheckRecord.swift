@@ -61,14 +61,7 @@ package struct CheckRecord: Equatable, Sendable {
     }
 
     package func write(in directory: String, _ fileSystem: any FileSystem) throws(StorageError) {
-        let path = directory + "/" + Self.fileName
-        let temporary = path + ".tmp"
-        try fileSystem.removeIfPresent(temporary)
-        let file = try fileSystem.open(temporary, .create)
-        try file.write(encoded(), at: 0)
-        try file.sync()
-        // The directory is not synced: a failure must reach the log's writer, and the kernel reports it only once.
-        try fileSystem.rename(temporary, to: path)
+        try fileSystem.replace(directory + "/" + Self.fileName, with: encoded())
     }
 
     package func encoded() -> ByteBuffer {

@@ -15,12 +15,14 @@ struct LogUpkeep {
     private var isRunning = false
     /// Samples of the last log index, covering the period within which watchers may resume.
     var samples = IndexSamples()
+    private var usedAddresses: String
     private let fileSystem: any FileSystem
     /// The directory of the log, then that of the tables.
     private let directories: [String]
 
     init(_ recovered: RecoveredNode) {
         savedCommit = recovered.state.hardState.commit
+        usedAddresses = recovered.usedAddresses
         fileSystem = recovered.fileSystem
         directories = recovered.directories
     }
@@ -32,6 +34,16 @@ struct LogUpkeep {
         discardable = retention.discardable
         lanes.run(.log) { [log = lanes.log, discardable] in
             log.allowDiscard(through: discardable)
+            return nil
+        }
+    }
+
+    /// Saves ``AddressChanges/record``, if it has changed. The node can run without it.
+    mutating func save(usedAddresses record: String, on lanes: NodeLanes) {
+        guard record != usedAddresses else { return }
+        usedAddresses = record
+        lanes.run(.check) { [file = UsedAddressesFile(in: logDirectory, fileSystem)] in
+            try? file.write(record)
             return nil
         }
     }

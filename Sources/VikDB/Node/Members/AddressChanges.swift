@@ -1,13 +1,16 @@
+import NIOCore
+import VikPlatform
 import VikWire
 
 /// Replication addresses that an operator says have changed (`-new-addresses`), for a cluster whose machines have all
 /// moved while it was down.
 ///
-/// A change is ignored while a member has the new address, so leaving the flag set is harmless. But once no member has
-/// the new address, it would move any member that later gets the old one.
+/// A change is *made* by the first committed configuration that has its new address, and has no effect from there on.
+/// So a flag that is left in place never takes back a later move.
 package struct AddressChanges: Equatable, Sendable {
     /// Keyed by the canonical form of the old address.
-    private let new: [HostPort: HostPort]
+    private var new: [HostPort: HostPort]
+    private var madeAt: [HostPort: LogIndex] = [:]
 
     /// - Parameter changes: no new address may also be an old address, so that no address is changed twice.
     package init(_ changes: [(old: HostPort, new: HostPort)] = []) {
@@ -17,10 +20,39 @@ package struct AddressChanges: Equatable, Sendable {
 
     package var isEmpty: Bool { new.isEmpty }
 
-    /// Whether `members` already reflects all the changes, so that they are no longer needed.
-    package func areMade(in members: [Member]) -> Bool {
-        unknown(among: members).isEmpty && applied(to: members) == members
+    var areMade: Bool { madeAt.count == new.count }
+
+    /// The changes that apply to the configuration at `index`.
+    package func inEffect(at index: LogIndex) -> AddressChanges {
+        guard !madeAt.isEmpty else { return self }
+        var changes = AddressChanges()
+        changes.new = new.filter { madeAt[$0.key].map { index < $0 } ?? true }
+        return changes
     }
+
+    /// Notes the addresses of a committed configuration.
+    package mutating func noteCommitted(_ addresses: [String], at index: LogIndex) {
+        let known: Set<HostPort?> = Set(addresses.map { try? HostPort.parse($0).canonical })
+        for (old, changed) in new where madeAt[old] == nil && known.contains(changed.canonical) { madeAt[old] = index }
+    }
+
+    /// The changes that are made, as the text of a ``UsedAddressesFile``.
+    package var record: String {
+        madeAt.map { "\(line(for: $0.key))\($0.value)\n" }.sorted().joined()
+    }
+
+    /// These changes, as far as an earlier process has seen them made.
+    package func resumed(from record: String) -> AddressChanges {
+        var changes: AddressChanges = self
+        for old in new.keys {
+            let start: String = line(for: old)
+            let found: Substring? = record.split(separator: "\n").first { $0.hasPrefix(start) }
+            changes.madeAt[old] = found.flatMap { UInt64($0.dropFirst(start.count)) }.map(LogIndex.init(rawValue:))
+        }
+        return changes
+    }
+
+    private func line(for old: HostPort) -> String { "\(old)=\(new[old]!.canonical) " }
 
     /// The old addresses of changes that match no member by either address, and so must be mistyped.
     package func unknown(among members: [Member]) -> [HostPort] {
@@ -41,5 +73,28 @@ package struct AddressChanges: Equatable, Sendable {
             member.address = changed.description
             return member
         }
+    }
+}
+
+/// Keeps ``AddressChanges/record`` in the log's directory.
+package struct UsedAddressesFile: Sendable {
+    private static let maxBytes: Int = 64 << 10
+
+    private let path: String
+    private let fileSystem: any FileSystem
+
+    package init(in directory: String, _ fileSystem: any FileSystem) {
+        path = directory + "/used-addresses"
+        self.fileSystem = fileSystem
+    }
+
+    /// Empty if there is no such file, or it cannot be read.
+    package func read() -> String {
+        (try? fileSystem.open(path, .read).bytes(at: 0, count: Self.maxBytes)).map(String.init(buffer:)) ?? ""
+    }
+
+    func write(_ record: String) throws(StorageError) {
+        guard !record.isEmpty else { return try fileSystem.removeIfPresent(path) }
+        try fileSystem.replace(path, with: ByteBuffer(string: record))
     }
 }

@@ -12,8 +12,10 @@ struct ClusterDiscovery {
     private var successorCheck: SuccessorCheck
     private var dialList = DialList()
     private var rejections = PeerRejections()
-    /// The peers that have accepted a dial at their configured address and announced that address (invariant 57).
-    private var confirmedAddresses: [MemberID: String] = [:]
+    private(set) var addresses: AddressBook
+    /// When this node asks the members for their addresses, unless it can reach a leader by then.
+    private var nextQuestion: NodeInstant
+    private var lastQuestion: NodeInstant?
     private let identity: NodeIdentity
     private let options: NodeOptions
     private let events: NodeEvents
@@ -28,6 +30,8 @@ struct ClusterDiscovery {
         self.identity = identity
         self.options = options
         self.events = events
+        addresses = AddressBook(identity)
+        nextQuestion = .start + options.raft.electionTimeouts.upperBound
         bootstrap = BootstrapAttempt(identity, isNew: core.storeState != .entries, clusterID: newClusterID)
         successorCheck = SuccessorCheck(of: core.peers.map(\.id))
         successorCheck.notePeers(knownPeers(core))
@@ -68,15 +72,14 @@ struct ClusterDiscovery {
 
     /// The peers to dial, without provisional ones.
     func knownPeers(_ core: RaftCore) -> [Member] {
-        guard Self.logNamesMembers(core) else { return identity.firstPeers }
-        return identity.addressChanges.applied(to: core.peers, besides: identity.member.address)
+        addresses.locate(Self.logNamesMembers(core) ? core.peers : identity.firstPeers, core)
     }
 
-    /// Whether the member has been reached at its address in the newest configuration, and so has no move pending. The
-    /// dialled address would not do: it changes only once a move is committed, and `-new-addresses` may replace it.
-    func isAddressConfirmed(of member: MemberID, _ core: RaftCore) -> Bool {
-        guard let confirmed = confirmedAddresses[member] else { return false }
-        return Self.lists(member, at: confirmed, in: core.configuration?.members ?? [])
+    /// See ``LocalHello/peerAddresses``.
+    func admittedAddresses(of member: MemberID, _ core: RaftCore) -> [String] {
+        let known: String? = knownPeers(core).first { $0.id == member }?.address
+        guard let address = known ?? addresses.fetched(core)?[member]?.address else { return [] }
+        return [address] + [addresses.nextAddress(of: member, core)].compactMap(\.self)
     }
 
     /// Until it does, the flags are the only source.
@@ -95,28 +98,55 @@ struct ClusterDiscovery {
     /// - Returns: the members that the transport must dial from now on; nil if they are unchanged.
     mutating func takeChangedPeers(_ core: RaftCore) -> [Member]? {
         dialList.provisional.keep { core.mayBeNew($0) }
+        addresses.follow(core)
+        let fetched: AddressReply? = addresses.fetched(core)
+        for place in fetched?.places ?? [] { dialList.provisional.move(place.member, to: place.address) }
         // The transport has known the first peers since the start.
-        guard Self.logNamesMembers(core) || !dialList.provisional.members.isEmpty else { return nil }
+        guard Self.logNamesMembers(core) || !dialList.provisional.members.isEmpty || fetched != nil else { return nil }
         guard let changed = dialList.update(known: knownPeers(core)) else { return nil }
-        successorCheck.notePeers(changed)
-        confirmedAddresses = confirmedAddresses.filter { Self.lists($0.key, at: $0.value, in: changed) }
+        successorCheck.notePeers(changed.filter { !isFetched($0.address, of: $0.id, core) })
         return changed
     }
 
-    private static func lists(_ member: MemberID, at address: String, in peers: [Member]) -> Bool {
-        peers.contains { $0.id == member && HostPort.areSame($0.address, address) }
+    /// Whether only another member's reply says so. Such an address never counts for retiring (invariant 54).
+    private func isFetched(_ address: String, of member: MemberID, _ core: RaftCore) -> Bool {
+        guard let place = addresses.fetched(core)?[member], [place.address, place.next].contains(address) else {
+            return false
+        }
+        return core.peers.first { $0.id == member }?.address != address
+    }
+
+    // MARK: Asking for addresses
+
+    /// Call once per tick.
+    ///
+    /// - Returns: whether to ask for the members' addresses now.
+    mutating func takeQuestion(reachesLeader: Bool, now: NodeInstant) -> Bool {
+        // An ordinary election is over by then.
+        if reachesLeader { nextQuestion = now + options.raft.electionTimeouts.upperBound }
+        guard now >= nextQuestion, lastQuestion.map({ now - $0 >= options.housekeepingInterval }) ?? true else {
+            return false
+        }
+        lastQuestion = now
+        return true
+    }
+
+    func addressesToAsk(_ core: RaftCore) -> [String] {
+        let members: [Member] = knownPeers(core) + dialList.provisional.members + identity.firstPeers
+        let all: [String] = members.map(\.address) + identity.contacts.map(\.description)
+        return Set(all).subtracting([identity.member.address?.description ?? "", Member.loneAddress]).sorted()
+    }
+
+    mutating func note(_ reply: AddressReply, _ core: RaftCore) {
+        if reply.clusterID == presumedClusterID(core) { addresses.note(reply) }
     }
 
     // MARK: What peers say
 
     /// A peer has accepted this node's dial of `address`.
     mutating func connected(_ hello: Hello, at address: String, _ core: inout RaftCore, now: NodeInstant) {
-        successorCheck.noteConnection(to: hello.member, at: address)
-        // A new name may still lead to the old machine, which announces its old address.
-        let hasArrived = HostPort.areSame(hello.address, address)
-        if hasArrived, Self.lists(hello.member, at: address, in: knownPeers(core)) {
-            confirmedAddresses[hello.member] = address
-        }
+        let isFetched: Bool = isFetched(address, of: hello.member, core)
+        successorCheck.noteConnection(to: hello.member, at: isFetched ? nil : address)
         bootstrap.record(hello)
         bootstrapIfPossible(&core, now: now)
     }
@@ -127,6 +157,15 @@ struct ClusterDiscovery {
 
     /// A peer has dialled this node, and was accepted.
     mutating func accepted(_ hello: Hello, _ core: inout RaftCore, now: NodeInstant) {
+        addresses.noteCaller(hello, core)
+        dialList.provisional.move(hello.member, to: hello.address)
+        bootstrap.noteCaller(hello)
+        bootstrapIfPossible(&core, now: now)
+    }
+
+    /// A member has dialled this node from another address than its own, and was rejected.
+    mutating func rejectedAddress(of hello: Hello, _ core: inout RaftCore, now: NodeInstant) {
+        nextQuestion = now
         bootstrap.noteCaller(hello)
         bootstrapIfPossible(&core, now: now)
     }

@@ -58,6 +58,11 @@ final class MemberDirectory {
         hellos[member]?.understands(feature) ?? false
     }
 
+    /// Whether the node at this address is known to lack a feature.
+    func lacks(_ feature: HelloFeatures, at address: String) -> Bool {
+        hellos.values.contains { !$0.understands(feature) && HostPort.areSame($0.address, address) }
+    }
+
     /// The highest level that all `members` allow; nil if any of them has not reported its level yet.
     func commonLevel(of members: [Member]) -> Level? {
         var common = Level.newest

@@ -16,6 +16,10 @@ struct ProvisionalPeers {
                 id: hello.member, store: hello.store, role: .learner, address: hello.address, nodeName: hello.nodeName))
     }
 
+    mutating func move(_ member: MemberID, to address: String) {
+        if let position = members.firstIndex(where: { $0.id == member }) { members[position].address = address }
+    }
+
     mutating func keep(where mayBeNew: (MemberID) -> Bool) {
         members.removeAll { !mayBeNew($0.id) }
     }

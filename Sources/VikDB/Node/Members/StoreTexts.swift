@@ -33,9 +33,15 @@ enum StoreTexts {
             let other = leaderTerm == 0 ? "no such entry" : "one of term \(leaderTerm)"
             return
                 "entry \(index) of term \(term) is committed here, and \(members.nodeName(of: leader)), which leads, "
-                + "has \(other): a majority has lost acknowledged writes, perhaps because older copies of directories "
-                + "were restored. Earlier entries may be lost too. Keep these directories, they may hold the only "
-                + "copy; see \(guide) for the next steps"
+                + "has \(other): \(lostByMajority)"
+        case .otherHistory(let own, let leaders, let leader):
+            return "entry \(own.entry) is committed here with the time \(WallClock.text(of: own.time)), and "
+                + "\(members.nodeName(of: leader)), which leads, has another one, of \(WallClock.text(of: leaders.time)): "
+                + lostByMajority
         }
     }
+
+    private static let lostByMajority: String =
+        "a majority has lost acknowledged writes, perhaps because older copies of directories were restored. Earlier "
+        + "entries may be lost too. Keep these directories, they may hold the only copy; see \(guide) for the next steps"
 }

@@ -180,6 +180,12 @@ extension RaftCore {
         let answering = voters.count { voter in
             voter.id != moved && (voter.id == id || leadership?[voter.id].map(isFit) ?? false)
         }
+        if answering < quorum, let name = voters.first(where: { $0.id == moved })?.nodeName {
+            throw .impossible(
+                "\(name) cannot vote while it moves, and \(answering) of the \(voters.count - 1) other voters are "
+                    + "responding, but \(quorum) are needed: the cluster would stop. Start the missing ones, or move it "
+                    + "with -new-addresses at every node")
+        }
         guard answering >= quorum else {
             throw .impossible(
                 "only \(answering) of the \(voters.count) resulting voters are responding, but \(quorum) are needed: the "

@@ -227,6 +227,11 @@ extension RaftCore {
         noteLoss(.committed(index, term: own, leaderTerm: leaderTerm, leader: leader))
     }
 
+    /// The leader has another time for an entry that is committed here, although the terms may be equal.
+    mutating func noteOtherHistory(_ own: EntryLabel, leaders: EntryLabel, leader: MemberID) {
+        noteLoss(.otherHistory(own, leaders: leaders, leader: leader))
+    }
+
     private mutating func noteLoss(_ loss: StoreLoss) {
         if storeLoss == nil { storeLoss = loss }
     }
@@ -239,4 +244,5 @@ package enum StoreLoss: Equatable, Sendable {
     /// The leader's entry differs from the entry of `term` that is committed here. `leaderTerm` is 0 if the leader has
     /// no entry at that index.
     case committed(LogIndex, term: Term, leaderTerm: Term, leader: MemberID)
+    indirect case otherHistory(EntryLabel, leaders: EntryLabel, leader: MemberID)
 }

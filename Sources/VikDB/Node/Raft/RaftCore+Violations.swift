@@ -9,7 +9,7 @@ extension RaftCore {
     func violation(of message: Message, from: MemberID) -> PeerViolation? {
         switch message {
         case .voteRequest, .voteReply, .readIndexRequest, .forwardedWrite, .forwardedReply, .peerRequest,
-            .peerReply:
+            .peerReply, .labelRequest, .labelReply:
             nil
         case .heartbeat, .readIndexReply, .timeoutNow, .snapshotChunk, .snapshotEnd, .storeVerdict:
             secondLeader(message.term, from)

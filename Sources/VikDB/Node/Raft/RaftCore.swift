@@ -225,7 +225,7 @@ package struct RaftCore {
         case .snapshotReply: return stepSnapshotReply(from: from)
         case .timeoutNow: stepTimeoutNow(from: from)
         case .storeVerdict(let verdict): stepStoreVerdict(verdict, from: from)
-        case .forwardedWrite, .forwardedReply, .peerRequest, .peerReply:
+        case .forwardedWrite, .forwardedReply, .peerRequest, .peerReply, .labelRequest, .labelReply:
             preconditionFailure("the shell handles messages that are not for the core")
         }
         return false
@@ -239,7 +239,7 @@ package struct RaftCore {
             sendOnceTermIsDurable(.heartbeatReply(HeartbeatReply(term: term, round: 0, verified: 0)), to: from)
         case .voteRequest, .voteReply, .appendReply, .heartbeatReply, .readIndexRequest, .readIndexReply,
             .snapshotOffer, .snapshotChunk, .snapshotEnd, .snapshotReply, .timeoutNow, .storeVerdict, .forwardedWrite,
-            .forwardedReply, .peerRequest, .peerReply:
+            .forwardedReply, .peerRequest, .peerReply, .labelRequest, .labelReply:
             break
         }
     }

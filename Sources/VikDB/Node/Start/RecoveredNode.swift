@@ -12,6 +12,8 @@ package struct RecoveredNode {
     let fileSystem: any FileSystem
     let directories: [String]
     let checkRecord: CheckRecord?
+    /// The contents of the ``UsedAddressesFile``.
+    package let usedAddresses: String
     /// Whether the log goes back to the founding of the cluster, and no entry that the tables hold writes a key.
     let startedUnused: Bool
 
@@ -63,7 +65,26 @@ package struct RecoveredNode {
         return RecoveredNode(
             log: log, engine: engine, state: state, fileSystem: fileSystem,
             directories: [logDirectory, tableDirectory], checkRecord: CheckRecord.read(in: logDirectory, fileSystem),
+            usedAddresses: UsedAddressesFile(in: logDirectory, fileSystem).read(),
             startedUnused: state.baseIndex == 0 && !hasWrites(log, through: flushed.index))
+    }
+
+    /// Whether tokens are enforced once the whole log is applied. That reads what the tables lack.
+    ///
+    /// - Parameter hasRootToken: with one, a cluster that has never been used begins to enforce them (invariant 59).
+    package func willEnforceTokens(hasRootToken: Bool) throws(StorageError) -> Bool {
+        var mode: TokenMode = engine.stateMachine.tokens.policy.mode
+        var isUnused: Bool = startedUnused && engine.stateMachine.tokens.version == 0
+        var next: LogIndex = engine.flushed.index + 1
+        while next <= state.lastIndex {
+            let entries: [Entry] = try log.read(from: next, through: state.lastIndex, maxBytes: 1 << 20)
+            for entry in entries {
+                if [.command, .transaction, .token].contains(entry.kind) { isUnused = false }
+                if entry.kind == .token, case .setMode(let new)? = try? TokenCommand(from: entry.payload) { mode = new }
+            }
+            next = (entries.last?.index ?? state.lastIndex) + 1
+        }
+        return mode == .enforce || (hasRootToken && isUnused)
     }
 
     /// Also true if the log cannot be read.

@@ -22,9 +22,10 @@ struct SuccessorCheck {
         for peer in peers where lastAddresses[peer.id] == nil { lastAddresses[peer.id] = peer.address }
     }
 
-    mutating func noteConnection(to member: MemberID, at address: String) {
+    /// - Parameter address: nil if it is not on record here.
+    mutating func noteConnection(to member: MemberID, at address: String?) {
         untried.remove(member)
-        lastAddresses[member] = address
+        if let address { lastAddresses[member] = address }
     }
 
     mutating func noteFailedDial(of member: MemberID) { untried.remove(member) }

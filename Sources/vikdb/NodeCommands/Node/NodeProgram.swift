@@ -46,9 +46,9 @@ enum NodeProgram {
             memory.warnIfAboveLimit(logger)
             memory.startTrimming()
             let founding = try Founding(flags)
-            started = try start(settings, founding, signals, reloading, logger) { members in
+            started = try start(settings, founding, signals, reloading, logger) { restart in
                 termination.withLock { termination in
-                    termination.membersToAsk = members
+                    termination.restart = restart
                     // While the node is stopping nobody waits for signals, so one would kill the process.
                     if !termination.isStopping { signals.end() }
                 }
@@ -80,11 +80,11 @@ enum NodeProgram {
             reloading.ask()
             node.api.auditLog?.reopen()
         }
-        let membersToAsk = termination.withLock { termination in
+        let restart = termination.withLock { termination in
             termination.isStopping = true
-            return termination.membersToAsk
+            return termination.restart
         }
-        let isReplaced = membersToAsk != nil
+        let isReplaced = restart != nil
         exitIfFailed(termination.withLock { $0.failure }, flags, hasRun: true)
         if !isReplaced {
             signals.restoreDefaults()
@@ -96,7 +96,7 @@ enum NodeProgram {
         guard unfinished.isEmpty else {
             reject("stopped without waiting for \(unfinished.joined(separator: ", "))", status: EXIT_FAILURE)
         }
-        if let membersToAsk { startAnew(asking: membersToAsk) }
+        if let restart { startAnew(passing: restart) }
         logger.notice("stopped")
         StandardError.end(status: EXIT_SUCCESS)
     }
@@ -105,9 +105,9 @@ enum NodeProgram {
     ///
     /// Call this only after a complete stop: exec waits for threads blocked on disk I/O, and NIO's sockets would be
     /// inherited.
-    private static func startAnew(asking members: [HostPort]) -> Never {
+    private static func startAnew(passing restart: StartPlanner.Restart) -> Never {
         StandardError.drain()
-        SelfRestart.start(asking: members)
+        SelfRestart.start(passing: restart)
         reject("cannot restart: \(errorText(errno))", status: EXIT_FAILURE)
     }
 
@@ -115,14 +115,14 @@ enum NodeProgram {
     private static func start(
         _ settings: NodeSettings, _ founding: Founding?, _ signals: TerminationSignals, _ reloading: Reloading,
         _ logger: Logger,
-        whenReplaced: @escaping @Sendable ([HostPort]) -> Void
+        whenReplaced: @escaping @Sendable (StartPlanner.Restart) -> Void
     ) throws(StartError) -> Node? {
         let stores = try signals.endingWhile { () throws(StartError) in
             try OpenedStores.open(settings, logger: logger)
         }
         var planner: StartPlanner = stores.planner(settings)
         planner.founders = founding?.founders
-        planner.membersToAsk = SelfRestart.membersToAsk
+        planner.restart = SelfRestart.passedOn
         let api = try signals.endingWhile { () throws(StartError) in try ClientAPI.bind(settings, logger: logger) }
         var reply: JoinedMember?
         while true {
@@ -182,8 +182,8 @@ enum NodeProgram {
 
     private struct Termination {
         var isStopping = false
-        /// Set if the node's member id turns out to be wrong: the members that know the right one.
-        var membersToAsk: [HostPort]?
+        /// Set if the node's member id or address turns out to be wrong.
+        var restart: StartPlanner.Restart?
         var failure: StorageError?
     }
 

@@ -2,12 +2,26 @@ import NIOCore
 import VikPlatform
 import VikWire
 
-/// Asks one member for this node's member id, on a separate connection (`proto-spec.md`, Joining).
+/// Asks one member for this node's member id (`proto-spec.md`, Joining).
+package typealias JoinClient = PeerQuery<JoinReply>
+
+extension JoinClient {
+    package static func ask(
+        _ member: PeerAddress, _ request: JoinRequest, on eventLoop: any EventLoop, options: TransportOptions
+    ) -> EventLoopFuture<Answer> {
+        var bytes = ByteBuffer()
+        FrameEncoder.write(request, into: &bytes)
+        return ask(
+            member, bytes, expecting: .joinReply, decoding: JoinReply.init(from:), on: eventLoop, options: options)
+    }
+}
+
+/// Sends one frame in place of a Hello, on a separate connection, and waits for one reply.
 ///
 /// Bound to its loop.
-package final class JoinClient: PeerConnectionOwner {
+package final class PeerQuery<Reply: Sendable>: PeerConnectionOwner {
     package struct Answer: Sendable {
-        package let reply: JoinReply
+        package let reply: Reply
         /// This machine's address on the connection to the member.
         package let ownHost: String?
     }
@@ -24,12 +38,19 @@ package final class JoinClient: PeerConnectionOwner {
     }
 
     private let member: PeerAddress
-    private let request: JoinRequest
+    private let request: ByteBuffer
+    private let mode: FrameDecoder.Mode
+    private let decode: (Frame) throws(WireError) -> Reply
     private let promise: EventLoopPromise<Answer>
     private var ownHost: String?
     private var answer: Answer?
 
-    private init(_ member: PeerAddress, _ request: JoinRequest, promise: EventLoopPromise<Answer>) {
+    private init(
+        _ member: PeerAddress, _ request: ByteBuffer, _ mode: FrameDecoder.Mode,
+        _ decode: @escaping (Frame) throws(WireError) -> Reply, promise: EventLoopPromise<Answer>
+    ) {
+        self.mode = mode
+        self.decode = decode
         self.member = member
         self.request = request
         self.promise = promise
@@ -37,10 +58,12 @@ package final class JoinClient: PeerConnectionOwner {
 
     /// Succeeds with the reply or fails with a ``Failure``. Takes at most one lookup timeout and two handshake
     /// timeouts, plus one handshake timeout for each additional address of the member.
-    package static func ask(
-        _ member: PeerAddress, _ request: JoinRequest, on eventLoop: any EventLoop, options: TransportOptions
+    static func ask(
+        _ member: PeerAddress, _ request: ByteBuffer, expecting mode: FrameDecoder.Mode,
+        decoding decode: @escaping (Frame) throws(WireError) -> Reply, on eventLoop: any EventLoop,
+        options: TransportOptions
     ) -> EventLoopFuture<Answer> {
-        let client = JoinClient(member, request, promise: eventLoop.makePromise())
+        let client = PeerQuery(member, request, mode, decode, promise: eventLoop.makePromise())
         member.dial { client.dialled($0, options) }
         return client.promise.futureResult
     }
@@ -52,7 +75,7 @@ package final class JoinClient: PeerConnectionOwner {
             ownHost = socket.localAddress?.ipAddress
             guard socket.isActive else { return promise.fail(Failure(.closedByPeer)) }
             let connection = PeerConnection(
-                to: member.address.host, expecting: .joinReply, options: options, owner: self)
+                to: member.address.host, expecting: mode, options: options, owner: self)
             do {
                 try socket.pipeline.syncOperations.addHandler(connection)
             } catch {
@@ -66,14 +89,12 @@ package final class JoinClient: PeerConnectionOwner {
     func connectionBegan(_ connection: PeerConnection) {}
 
     func connectionMayGreet(_ connection: PeerConnection) {
-        var bytes = ByteBuffer()
-        FrameEncoder.write(request, into: &bytes)
-        connection.write(bytes)
+        connection.write(request)
     }
 
     func connection(_ connection: PeerConnection, received frame: Frame) throws(WireError) {
-        answer = Answer(reply: try JoinReply(from: frame), ownHost: ownHost)
-        connection.end(.joinAnswered)
+        answer = Answer(reply: try decode(frame), ownHost: ownHost)
+        connection.end(.answered)
     }
 
     func connectionReadComplete(_ connection: PeerConnection) {}

@@ -5,7 +5,7 @@ import VikSimulator
 import VikTestSupport
 import VikWire
 
-/// Members that reply at another address than the one in a peer's log (invariant 57).
+/// Members that move, and their clones (invariant 57).
 extension ScenarioTests {
     private func writeEverywhere(at leader: Int, _ simulation: Simulation) {
         #expect(isWritten(simulation.awaitOutcome(of: simulation.put("k", at: leader))))
@@ -18,7 +18,7 @@ extension ScenarioTests {
         let clone = simulation.nodes[others(simulation, than: leader)[0]]
         writeEverywhere(at: leader, simulation)
         simulation.crash(clone, restartAfter: nil)
-        simulation.startAsClone(clone, at: "clone:1")
+        simulation.startClone(of: clone)
         simulation.run(for: 5 * Self.electionTime)
         let copied = try #require(simulation.core(of: clone.position)).lastIndex
         writeEverywhere(at: leader, simulation)
@@ -34,7 +34,7 @@ extension ScenarioTests {
     }
 
     @Test(arguments: 1...4 as ClosedRange<UInt64>)
-    func laggingNodeDisconnectsFromACloneOnceItHasCaughtUp(seed: UInt64) throws {
+    func laggingNodeRejectsACloneThatIsAhead(seed: UInt64) throws {
         let simulation = cluster(5, seed: seed)
         let leader = try #require(simulation.startCluster())
         let peers = others(simulation, than: leader)
@@ -44,7 +44,7 @@ extension ScenarioTests {
         simulation.cutAppends(from: leader, to: [lagging])
         writeEverywhere(at: leader, simulation)
         simulation.crash(clone, restartAfter: nil)
-        simulation.startAsClone(clone, at: "clone:1")
+        simulation.startClone(of: clone)
         simulation.run(for: 5 * Self.electionTime)
         let copied = try #require(simulation.core(of: clone.position)).lastIndex
 
@@ -57,20 +57,66 @@ extension ScenarioTests {
         #expect(simulation.violation == nil)
     }
 
-    @Test(arguments: 1...4 as ClosedRange<UInt64>) func restartDuringAPendingMoveKeepsTheMajority(seed: UInt64) throws {
+    @Test(arguments: 1...4 as ClosedRange<UInt64>) func restartedNodeCountsNoClone(seed: UInt64) throws {
         let simulation = cluster(3, seed: seed)
+        writeEverywhere(at: try #require(simulation.startCluster()), simulation)
+        for node in simulation.nodes { simulation.crash(node, restartAfter: nil) }
+        simulation.startClone(of: simulation.nodes[2])
+        simulation.restart(0)
+        #expect(simulation.awaitLeader(within: 15 * Self.electionTime) == nil)
+        #expect(simulation.coverage[.addressesRejected] > 0 && simulation.violation == nil)
+    }
+
+    @Test(arguments: 1...4 as ClosedRange<UInt64>, [Simulation.Move.sameMachine, .alias])
+    func nodeFollowsAMoveWithinItsMachineByItself(seed: UInt64, kind: Simulation.Move) throws {
+        let simulation = cluster(3, seed: seed)
+        let leader = try #require(simulation.startCluster())
+        let moving = simulation.nodes[seed <= 2 ? leader : others(simulation, than: leader)[0]]
+        writeEverywhere(at: leader, simulation)
+        let address = simulation.move(moving, kind, askedAt: leader)
+        simulation.run(for: 10 * Self.electionTime)
+        #expect(simulation.listeningAddress(of: moving) == address)
+        simulation.crash(simulation.nodes[others(simulation, than: moving.position)[0]], restartAfter: nil)
+        writeEverywhere(at: try #require(simulation.awaitLeader()), simulation)
+        #expect(simulation.violation == nil)
+    }
+
+    @Test(arguments: 1...4 as ClosedRange<UInt64>) func leftoverNewAddressesTakeNoLaterMoveBack(seed: UInt64) throws {
+        let simulation = cluster(3, seed: seed)
+        writeEverywhere(at: try #require(simulation.startCluster()), simulation)
+        let moving = simulation.nodes[2]
+        for node in simulation.nodes { simulation.crash(node, restartAfter: nil) }
+        for node in simulation.nodes { simulation.start(node, changing: moving.replicationAddress, to: "new:1") }
+        writeEverywhere(at: try #require(simulation.awaitLeader()), simulation)
+        let leader = try #require(simulation.awaitLeader())
+        try #require(simulation.core(of: leader)?.configuration?.members.contains { $0.address == "new:1" } == true)
+
+        let back = AdminRequest.setMember(nodeName: moving.name, address: moving.replicationAddress, becomesVoter: true)
+        #expect(simulation.change(back, at: leader))
+        for _ in 0..<2 {
+            simulation.run(for: 10 * Self.electionTime)
+            let leader = try #require(simulation.awaitLeader())
+            writeEverywhere(at: leader, simulation)
+            #expect(simulation.core(of: leader)?.configuration?.members.contains { $0.address == "new:1" } == false)
+            #expect(simulation.listeningAddress(of: moving) == moving.replicationAddress)
+            for node in simulation.nodes { simulation.crash(node, keep: .all, restartAfter: 10_000) }
+        }
+        #expect(simulation.violation == nil)
+    }
+
+    @Test(arguments: 1...4 as ClosedRange<UInt64>) func voterThatMissedAMoveAsksWithoutAMajority(seed: UInt64) throws {
+        let simulation = cluster(5, seed: seed)
         let leader = try #require(simulation.startCluster())
         let peers = others(simulation, than: leader).map { simulation.nodes[$0] }
         writeEverywhere(at: leader, simulation)
-        #expect(
-            simulation.change(.setMember(nodeName: peers[0].name, address: "new:1", becomesVoter: true), at: leader))
-        writeEverywhere(at: leader, simulation)
-        simulation.crash(peers[1], restartAfter: 10_000)
-        writeEverywhere(at: leader, simulation)
-        simulation.crash(simulation.nodes[leader], restartAfter: nil)
+        simulation.crash(peers[0], restartAfter: nil)
+        simulation.run(for: 2 * Self.electionTime)
+        simulation.move(peers[1], .otherMachine, askedAt: leader)
+        simulation.run(for: 10 * Self.electionTime)
+        for node in [simulation.nodes[leader], peers[3]] { simulation.crash(node, restartAfter: nil) }
+        simulation.restart(peers[0].position)
         writeEverywhere(at: try #require(simulation.awaitLeader()), simulation)
-        #expect(simulation.listeningAddress(of: peers[0]) == peers[0].replicationAddress)
-        #expect(simulation.violation == nil)
+        #expect(simulation.coverage[.membersMoved] == 1 && simulation.violation == nil)
     }
 
     /// The follower still dials the old address, since it has not learned that the move is committed.
@@ -84,11 +130,12 @@ extension ScenarioTests {
         simulation.ask(.setMember(nodeName: moving.name, address: "new:1", becomesVoter: true), at: leader)
         try #require(simulation.run(within: Self.electionTime) { simulation.core(of: leader)?.commit == move })
         simulation.crash(simulation.nodes[leader], restartAfter: nil)
-        simulation.startAsClone(moving, at: "new:1")
+        simulation.start(moving, changing: moving.replicationAddress, to: "new:1")
         writeEverywhere(at: try #require(simulation.awaitLeader()), simulation)
         #expect(simulation.violation == nil)
     }
 
+    /// The learner asks the addresses in its `-join`.
     @Test(arguments: 1...4 as ClosedRange<UInt64>) func learnerThatMissedTheLeadersMoveCatchesUp(seed: UInt64) throws {
         let simulation = cluster(1, seed: seed) { $0.spareCount = 1 }
         let leader = try #require(simulation.startCluster())
@@ -99,11 +146,12 @@ extension ScenarioTests {
             ))
         writeEverywhere(at: leader, simulation)
         simulation.crash(learner, restartAfter: nil)
-        simulation.move(simulation.nodes[leader], askedAt: leader)
+        simulation.move(simulation.nodes[leader], .otherMachine, askedAt: leader)
         try #require(simulation.run(within: 5_000_000) { simulation.coverage[.membersMoved] == 1 })
         simulation.run(for: 5 * Self.electionTime)
         try #require(simulation.awaitLeader() == leader)
         simulation.restart(learner.position)
+        simulation.run(for: 5 * Self.electionTime)
         writeEverywhere(at: leader, simulation)
         #expect(simulation.core(of: learner.position)?.lastIndex == simulation.core(of: leader)?.lastIndex)
         #expect(simulation.violation == nil)
@@ -115,13 +163,14 @@ extension ScenarioTests {
         let moving = simulation.nodes[others(simulation, than: leader)[0]]
         writeEverywhere(at: leader, simulation)
         simulation.crash(moving, restartAfter: nil)
-        #expect(simulation.change(.setMember(nodeName: moving.name, address: "new:1", becomesVoter: true), at: leader))
+        let address = simulation.move(moving, .sameMachine, askedAt: leader)
+        simulation.run(for: 2 * Self.electionTime)
         simulation.restart(moving.position)
+        simulation.run(for: 10 * Self.electionTime)
         writeEverywhere(at: leader, simulation)
         let core = try #require(simulation.core(of: moving.position))
         #expect(core.lastIndex == simulation.core(of: leader)?.lastIndex)
-        // It has learned that at its old address.
-        #expect(simulation.listeningAddress(of: moving) == moving.replicationAddress)
+        #expect(simulation.listeningAddress(of: moving) == address)
         #expect(simulation.violation == nil)
     }
 }

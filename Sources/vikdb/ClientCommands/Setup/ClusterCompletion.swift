@@ -15,9 +15,16 @@ struct ClusterCompletion {
 
     private static let adminName: String = "admin"
 
-    init(_ directory: SetupDirectory, client: ClientCertificateFlags) throws(CommandFailure) {
+    /// - Parameter cancelled: a planned node to forget.
+    init(_ directory: SetupDirectory, client: ClientCertificateFlags, cancelling cancelled: String?)
+        throws(CommandFailure)
+    {
         self.directory = directory
         inventory = try directory.inventory()
+        if let cancelled {
+            try inventory.cancel(cancelled)
+            try directory.save(inventory)
+        }
         let root = try directory.rootToken()
         let admin = try directory.adminToken()
         // Nodes log each use of the root token, so it comes second once there is another.
@@ -25,6 +32,12 @@ struct ClusterCompletion {
         access = try AdminConnection(
             to: inventory.current, authorityFile: directory.path(SetupFiles.authority), client: client,
             tokens: tokens.compactMap(\.self))
+    }
+
+    /// Takes the next cluster that the nodes report for the right one.
+    mutating func adoptRunningCluster() {
+        inventory.cluster = nil
+        inventory.isSecured = false
     }
 
     /// Makes the changes that are possible now.
@@ -94,6 +107,9 @@ struct ClusterCompletion {
                 inventory.nodes[position].isLost = nil
             }
             try StandardOutput.write(line: "Added \(node.name).")
+        case .move(let node):
+            try await db.addMember(node.name, at: node.replicationAddress, isVoter: true)
+            try StandardOutput.write(line: "Moved \(node.name) to \(node.replicationAddress).")
         case .remove(let name):
             try await db.removeMember(name)
             try update { $0.completeReplacement(of: name) }
@@ -144,6 +160,8 @@ struct ClusterCompletion {
         try directory.write(line: token, to: SetupDirectory.adminTokenFile)
         let name = String(token.prefix { $0 != "." })
         do {
+            // The cluster may have been adopted with its tokens.
+            if (try? await access.client(for: inventory.members, token: token).ownToken()) != nil { return name }
             try await db.createToken(name, allowing: ["admin"], secret: String(token.dropFirst(name.count + 1)))
             return name
         } catch let error as VikError where error.code == .conflict || error.code == .badRequest {

@@ -6,6 +6,7 @@ import VikWire
 extension Inventory {
     package enum Change: Equatable {
         case add(Node)
+        case move(Node)
         case remove(String)
     }
 
@@ -39,7 +40,8 @@ extension Inventory {
         let members = leader.members ?? []
         if let id = leader.cluster, id != cluster?.id { cluster = Cluster(id: id, version: leader.commitIndex ?? 0) }
         for (position, node) in nodes.enumerated() {
-            if node.entry(in: members) != nil {
+            if let entry = node.entry(in: members) {
+                if HostPort.areSame(entry.address, node.replicationAddress) { nodes[position].formerAddress = nil }
                 nodes[position].state = .member
                 nodes[position].isLost = nil
             } else if node.state == .member || node.state == .founder {
@@ -87,9 +89,13 @@ extension Inventory {
     ///   - members: as the leader reports them.
     ///   - waiting: the nodes that run and have never been members. Nothing is changed for a node that has not started,
     ///     and a node that has been a member was removed on purpose.
+    ///   - responding: the nodes that run at their addresses.
     ///   - needed: the nodes that must not be removed yet.
-    func nextChange(_ members: [NodeReport.Member], waiting: Set<String>, keeping needed: Set<String>) -> Change? {
+    func nextChange(
+        _ members: [NodeReport.Member], waiting: Set<String>, responding: Set<String> = [], keeping needed: Set<String>
+    ) -> Change? {
         for node in wanted {
+            if node.formerAddress != nil, node.state == .member, responding.contains(node.name) { return .move(node) }
             let predecessors = node.replaces.compactMap { self[$0] }.filter { $0.state == .member }
             if node.state == .planned, waiting.contains(node.name) {
                 // Two members cannot share an address. The new node answers there, so the old one is gone.

@@ -16,7 +16,7 @@ package struct Inventory: Codable, Equatable, Sendable {
 
         package let name: String
         /// The names in its certificate. Other nodes and `finish` use the first.
-        let hosts: [String]
+        var hosts: [String]
         let apiPort: Int
         let replicationPort: Int
         var state: State
@@ -24,6 +24,8 @@ package struct Inventory: Codable, Equatable, Sendable {
         var replaces: [String] = []
         /// True for a planned node that was a member until the cluster was recovered without it.
         var isLost: Bool?
+        /// Its replication address in the cluster, until `finish` has recorded a new one there.
+        var formerAddress: String?
 
         var replicationAddress: String { Inventory.address(hosts[0], replicationPort) }
         var endpoint: String { "https://" + Inventory.address(hosts[0], apiPort) }
@@ -94,6 +96,55 @@ package struct Inventory: Codable, Equatable, Sendable {
         }
         nodes.append(node)
         return node
+    }
+
+    /// Gives a node other hosts.
+    ///
+    /// - Throws: if it cannot run there.
+    mutating func move(_ name: String, to hosts: [String]) throws(CommandFailure) -> Node {
+        let position: Int = try position(of: name)
+        var node: Node = nodes[position]
+        let recorded: String = node.formerAddress ?? node.replicationAddress
+        node.hosts = hosts
+        let isMove: Bool = node.state == .member && !HostPort.areSame(recorded, node.replicationAddress)
+        node.formerAddress = isMove ? recorded : nil
+        let owner: Node? = current.first { other in
+            let isFormer: Bool = HostPort.areSame(other.formerAddress ?? "", node.replicationAddress)
+            return other.name != name && !node.replaces.contains(other.name) && (other.collides(with: node) || isFormer)
+        }
+        if let owner {
+            throw CommandFailure(
+                "\(owner.name) is at \(hosts[0]); first move it to an unused address, and run vikdb setup finish",
+                status: SetupStatus.usage)
+        }
+        nodes[position] = node
+        return node
+    }
+
+    /// Forgets a node that has never been a member.
+    mutating func cancel(_ name: String) throws(CommandFailure) {
+        let position: Int = try position(of: name)
+        guard nodes[position].state == .planned else {
+            throw CommandFailure("\(name) is a member: use vikdb remove", status: SetupStatus.usage)
+        }
+        nodes.remove(at: position)
+        for position in nodes.indices { nodes[position].replaces.removeAll { $0 == name } }
+    }
+
+    private func position(of name: String) throws(CommandFailure) -> Int {
+        guard let position = nodes.firstIndex(where: { $0.name == name && $0.state != .removed }) else {
+            let names: String = current.map(\.name).joined(separator: ", ")
+            throw CommandFailure("there is no such node, only \(names)", status: SetupStatus.usage)
+        }
+        return position
+    }
+
+    /// The moves that the cluster has yet to record.
+    var moves: [NodeBundle.Move] {
+        current.compactMap { node in
+            guard let old = try? HostPort.parse(node.formerAddress ?? "") else { return nil }
+            return NodeBundle.Move(old: old, new: try! HostPort.parse(node.replicationAddress))
+        }
     }
 
     /// What is wrong with an inventory that was edited by hand; nil if nothing is.

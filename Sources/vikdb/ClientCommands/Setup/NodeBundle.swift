@@ -13,6 +13,11 @@ struct NodeBundle {
         case join
     }
 
+    struct Move: Equatable {
+        let old: HostPort
+        let new: HostPort
+    }
+
     let nodeName: String
     /// The replication address.
     let address: HostPort
@@ -28,6 +33,13 @@ struct NodeBundle {
     let clusterSecret: [UInt8]
     /// Empty if the operator has withdrawn it.
     let rootToken: [UInt8]
+    /// Of all nodes, as far as the cluster has not recorded them.
+    var moves: [Move] = []
+
+    /// Nil if there are no moves.
+    var movesLine: String? {
+        moves.isEmpty ? nil : "new-addresses = " + moves.map { "\($0.old)=\($0.new)" }.joined(separator: ",")
+    }
 
     /// Many times the size of any bundle.
     static let maxBytes: Int = 1 << 20
@@ -42,6 +54,7 @@ struct NodeBundle {
             api-port = \(apiPort)
             \(start.rawValue) = \(peers.map(\.description).joined(separator: ","))
             secured = \(isSecured)
+            \(movesLine ?? "")
             """
         let sections: [(name: String, content: [UInt8])] = [
             ("node", Array(settings.utf8)), ("certificate", certificate.pem), ("key", key),
@@ -93,6 +106,11 @@ extension NodeBundle {
             certificate: certificate, key: Self.file(sections["key"] ?? []), authority: authority,
             clusterSecret: Self.file(sections["cluster-secret"] ?? []),
             rootToken: Self.file(sections["root-token"] ?? []))
+        for move in settings["new-addresses"]?.split(separator: ",") ?? [] {
+            let ends: [HostPort] = move.split(separator: "=").compactMap { try? FlagValues.address(String($0)) }
+            guard ends.count == 2 else { throw invalid }
+            moves.append(Move(old: ends[0], new: ends[1]))
+        }
         try checkCredentials()
     }
 

@@ -1,5 +1,6 @@
 import Glibc
 import NIOCore
+import VikCommandLine
 import VikNetwork
 import VikPlatform
 import VikTransport
@@ -26,6 +27,8 @@ struct NodeInstallation {
     let hasNeverRun: Bool
     /// The line that replaces an installed node's `cluster` or `join`.
     private(set) var refreshedJoin: JoinSetting?
+    /// Nil unless the bundle changes an installed node's addresses.
+    private(set) var movedSettings: MovedSettings?
     /// Whether the node gets the right to found its cluster.
     private(set) var founds: Bool = false
     private let hasStore: Bool
@@ -66,6 +69,7 @@ struct NodeInstallation {
             founds = mustFound
             if founds { files.append(foundersFile) }
             if bundle.isSecured { refreshedJoin = JoinSetting(for: bundle, refreshing: settings) }
+            movedSettings = MovedSettings(for: bundle, changing: settings)
         } else {
             founds = mustFound || (bundle.start == .cluster && !bundle.isSecured)
             files = try newFiles(isBehindNAT: isBehindNAT)
@@ -87,6 +91,7 @@ struct NodeInstallation {
                 group: file.isSecret ? account?.group : nil)
         }
         if let refreshedJoin { try SetupFiles.edit(layout.settings, refreshedJoin.applied) }
+        if let movedSettings { try SetupFiles.edit(layout.settings, movedSettings.applied) }
     }
 
     private var foundersFile: File {
@@ -228,6 +233,37 @@ struct NodeInstallation {
             changed.append(File(path: layout.certificate, contents: bundle.certificate.pem, isSecret: false))
         }
         return changed
+    }
+}
+
+/// The lines of an installed node's settings that `vikdb setup move` changes.
+struct MovedSettings {
+    /// By the name of the setting.
+    private var lines: [String: String] = [:]
+
+    /// Nil if nothing changes.
+    init?(for bundle: NodeBundle, changing settings: SettingsFile) {
+        if let line = bundle.movesLine, line != "new-addresses = \(settings["new-addresses"] ?? "")" {
+            lines["new-addresses"] = line
+        }
+        let old: HostPort? = bundle.moves.first { $0.new == bundle.address }?.old
+        for name in ["addr", "advertise-addr", "admin-addr", "advertise-replication"] {
+            guard let address = try? HostPort.parse(settings[name] ?? ""), address.host == old?.host,
+                let moved = try? HostPort(host: bundle.address.host, port: address.port), moved != address
+            else { continue }
+            lines[name] = "\(name) = \(moved)"
+        }
+        if lines.isEmpty { return nil }
+    }
+
+    func applied(to file: [UInt8]) -> [UInt8] {
+        var missing: [String: String] = lines
+        let text = String(decoding: SavedText.plain(file), as: UTF8.self)
+        var result: [String] = text.split(omittingEmptySubsequences: false, whereSeparator: \.isNewline).map { old in
+            missing.removeValue(forKey: (try? SettingsText.setting(old))?.name ?? "") ?? String(old)
+        }
+        if result.last == "" { result.removeLast() }
+        return Array((result + missing.values.sorted()).map { $0 + "\n" }.joined().utf8)
     }
 }
 

@@ -38,7 +38,7 @@ package struct NodeLayout: Sendable {
         let isLoopback = HostList.isLoopback(bundle.address.host)
         let api = try! HostPort(host: isLoopback ? bundle.address.host : "", port: bundle.apiPort, forListening: true)
         var lines = [
-            "# Written by vikdb setup, which later changes only the line with join. vikdb(1) describes all settings.",
+            "# Written by vikdb setup, which later changes only addresses. vikdb(1) describes all settings.",
             "# After a change, restart the node.",
             "",
             "node-id = \(bundle.nodeName)",
@@ -47,6 +47,7 @@ package struct NodeLayout: Sendable {
             "replication-port = \(bundle.address.port)",
         ]
         if namesOwnAddress || isLoopback { lines.append("advertise-replication = \(bundle.address)") }
+        if let line = bundle.movesLine { lines.append(line) }
         lines += [
             "data-dir = \(Self.value(dataDirectory))",
             "",

@@ -21,7 +21,7 @@ struct SetupCommands: ParsableCommand {
             """,
         subcommands: [
             SetupCreateCommand.self, SetupInstallCommand.self, SetupFinishCommand.self, SetupAddCommand.self,
-            SetupRenewCommand.self,
+            SetupMoveCommand.self, SetupRenewCommand.self,
         ])
 }
 
@@ -189,13 +189,57 @@ struct SetupAddCommand: Subcommand {
     }
 }
 
+/// `vikdb setup move`: plans a node's new address.
+struct SetupMoveCommand: Subcommand {
+    static let configuration = CommandConfiguration(
+        commandName: "move", abstract: "Writes a node's bundle for a new address, or with other host names.",
+        discussion: """
+            After you have installed the bundle and restarted the node, vikdb setup finish records the address in the \
+            cluster. If several machines move together, first run this command for each of them.
+            """)
+
+    @Argument(
+        help: ArgumentHelp("The cluster's directory.", valueName: "directory"), completion: .directory,
+        transform: FlagValues.directory)
+    var directory: String
+
+    @Argument(help: ArgumentHelp("The node.", valueName: "node-id"))
+    var nodeName: String
+
+    @Argument(
+        help: ArgumentHelp("The machine's new name or address, and any further names.", valueName: "host,…"))
+    var machine: String
+
+    @OptionGroup var validity: ValidityFlags
+
+    func validate() throws {
+        _ = try HostList.parse(machine)
+    }
+
+    func execute() -> Int32 {
+        CommandFailure.report(as: "setup move") { () throws(CommandFailure) in
+            let directory = try SetupDirectory(directory)
+            var inventory: Inventory = try directory.inventory()
+            guard inventory.hasStarted else {
+                throw CommandFailure(
+                    "the cluster has not run yet: run vikdb setup finish \(directory.name.shellQuoted), or create it anew"
+                )
+            }
+            let node: Inventory.Node = try inventory.move(nodeName, to: try! HostList.parse(machine))
+            try directory.writeBundles(for: [node], of: inventory, validDays: validity.days)
+            try directory.updateBundles(for: inventory)
+            try directory.save(inventory)
+            print(SetupInstructions(directory: directory, inventory: inventory).steps(afterMoving: node))
+        }
+    }
+}
+
 /// `vikdb setup renew`: writes bundles with new certificates.
 struct SetupRenewCommand: Subcommand {
     static let configuration = CommandConfiguration(
         commandName: "renew", abstract: "Writes each node's bundle again, with a new certificate.",
         discussion: """
-            The CA stays the same, so clients need no change. The certificates have the hosts that inventory.json in \
-            the directory lists. Installing the bundles restarts no node.
+            The CA stays the same, so clients need no change. Installing the bundles restarts no node.
             """)
 
     @Argument(

@@ -128,12 +128,13 @@ final class SetupDirectory {
             let hosts = node.hosts + Self.localHosts.filter { !node.hosts.contains($0) }
             let files = authority.chained(authority.sign(names: hosts, validDays: validDays))
             let (start, peers) = try Self.firstStart(of: node, in: inventory)
-            let bundle = NodeBundle(
+            var bundle = NodeBundle(
                 nodeName: node.name, address: try! HostPort.parse(node.replicationAddress), apiPort: node.apiPort,
                 start: start, peers: peers, isSecured: inventory.isSecured,
                 certificate: CertificateList(pem: files.certificate)!, key: files.key,
                 authority: CertificateList(pem: authority.files.certificate)!, clusterSecret: secret,
                 rootToken: Array((rootToken ?? "").utf8))
+            bundle.moves = inventory.moves
             try SetupFiles.write(bundle.text, to: bundlePath(of: node))
         }
         return authority.end(afterDays: validDays)
@@ -149,6 +150,7 @@ final class SetupDirectory {
             let (start, peers) = try Self.firstStart(of: node, in: inventory)
             bundle.start = start
             bundle.peers = peers
+            bundle.moves = inventory.moves
             bundle.isSecured = inventory.isSecured
             if bundle.text != file { try SetupFiles.write(bundle.text, to: bundlePath(of: node)) }
         }

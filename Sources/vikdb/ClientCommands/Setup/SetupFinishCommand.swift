@@ -26,7 +26,8 @@ struct SetupFinishCommand: Subcommand {
         commandName: "finish", abstract: "Waits for all nodes and links, and creates the admin token.",
         discussion: """
             The first time, it creates an admin token. After vikdb setup add, it adds the \
-            new node and removes the one that it replaces. After vikdb recover, it adds the lost nodes again, once \
+            new node and removes the one that it replaces. After vikdb setup move, it records the node's new \
+            address, once the node runs there. After vikdb recover, it adds the lost nodes again, once \
             they are running with empty disks. It makes no other changes to the members.
 
             Every run writes the file admin.env in the directory, which sets the variables that other commands need. \
@@ -44,6 +45,13 @@ struct SetupFinishCommand: Subcommand {
         name: .both("timeout"), help: .time("How long to wait.", in: timeouts, default: "5m"),
         transform: FlagValues.duration(timeouts))
     var timeout: Duration = .seconds(300)
+
+    @Option(
+        name: .both("cancel"), help: .value("node-id", "Forget this node of vikdb setup add, which has not joined."))
+    var cancelled: String?
+
+    @Flag(name: .both("adopt"), help: "Accept the cluster that runs on the machines, in place of the one on record.")
+    var adopts: Bool = false
 
     @OptionGroup var client: ClientCertificateFlags
 
@@ -64,7 +72,8 @@ struct SetupFinishCommand: Subcommand {
     private func finish() async throws(CommandFailure) {
         let start = ContinuousClock.now
         let directory = try SetupDirectory(directory)
-        var cluster = try ClusterCompletion(directory, client: client)
+        var cluster = try ClusterCompletion(directory, client: client, cancelling: cancelled)
+        if adopts { cluster.adoptRunningCluster() }
         var reported: Set<String> = []
         while true {
             cluster.waitsForLostNodes = .now - start < min(Self.lostNodeWait, timeout)

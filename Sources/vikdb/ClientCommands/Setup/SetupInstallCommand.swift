@@ -17,7 +17,7 @@ struct SetupInstallCommand: Subcommand {
             On a node that is already installed, it replaces the certificate, its key and the CA's certificate, unless \
             the installed ones are newer. The node uses them within ten seconds, without a restart. Once the cluster \
             has run, a bundle also lists its current members. The command adds those to the node's setting "join", and \
-            removes the setting "cluster".
+            removes the setting "cluster". After vikdb setup move, it also sets "new-addresses".
             """)
 
     @Argument(
@@ -54,7 +54,11 @@ struct SetupInstallCommand: Subcommand {
             let installation = try NodeInstallation(
                 bundle, into: layout, for: account, isBehindNAT: isBehindNAT, mustFound: mustFound)
             try installation.perform()
-            report(installation.kind, of: bundle, in: layout)
+            if installation.movedSettings == nil {
+                report(installation.kind, of: bundle, in: layout)
+            } else {
+                print("Gave \(bundle.nodeName) the new addresses, in \(LogText.escaped(layout.settings)). Restart it.")
+            }
             if let join = installation.refreshedJoin {
                 print("Changed \(LogText.escaped(layout.settings)), for the node's next start: \(join.line)")
             }

@@ -1,4 +1,5 @@
 import VikPlatform
+import VikWire
 
 /// The next steps that `vikdb setup` prints. Indented lines can be copied into a shell or a firewall as they are.
 struct SetupInstructions {
@@ -13,12 +14,12 @@ struct SetupInstructions {
         return table.text
     }
 
-    /// Rules that suit every machine. A node that is being replaced keeps its access, because the others still need it.
+    /// Rules that suit every machine. A node that is being replaced or moved keeps its access, because the others still need it.
     var firewall: String {
         let nodes = inventory.current
         let apiPorts = Self.set(nodes.map { String($0.apiPort) })
         let replicationPorts = Self.set(nodes.map { String($0.replicationPort) })
-        let hosts = nodes.map { $0.hosts[0] }
+        let hosts = nodes.map { $0.hosts[0] } + inventory.moves.map(\.old.host)
         let sources: [(family: String, hosts: [String])] = [
             ("ip", hosts.filter { !$0.contains(":") }), ("ip6", hosts.filter { $0.contains(":") }),
         ]
@@ -49,6 +50,32 @@ struct SetupInstructions {
             return "    vikdb setup install \(bundle) -into \(directory.path(node.name).shellQuoted)"
         }
         return commands.joined(separator: "\n")
+    }
+
+    func steps(afterMoving node: Inventory.Node) -> String {
+        guard node.formerAddress != nil else {
+            return "Wrote the bundle of \(node.name). Install it:\n\n\(installCommands(for: [node]))\n\(finishCommand)"
+        }
+        let moving: [Inventory.Node] = inventory.members.filter { $0.formerAddress != nil }
+        // Without a majority to record the moves, every node must be told of them.
+        let restarted: [Inventory.Node] = 2 * moving.count < inventory.members.count ? moving : inventory.members
+        return """
+            Wrote the bundle of \(node.name). The cluster will have these nodes:
+
+            \(nodeTable)
+
+            \(firewall)
+
+            Stop \(moving.map(\.name).joined(separator: ", ")), and move the machine, or its /var/lib/vikdb. Then run:
+
+            \(installCommands(for: restarted))
+
+            Restart \(restarted.map(\.name).joined(separator: ", ")), and run:
+
+            \(finishCommand)
+
+            Then give \(node.endpoint) to your clients, the archiver and Prometheus.
+            """
     }
 
     var finishCommand: String { "    vikdb setup finish \(directory.name.shellQuoted)" }

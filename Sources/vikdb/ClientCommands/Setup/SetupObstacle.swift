@@ -12,6 +12,7 @@ package enum SetupObstacle: Equatable {
     case cannotFound([String])
     case noMajority(missing: [String])
     case noLeader
+    case movesWithoutMajority
     case nameTaken(String, address: String)
     case removed(Inventory.Node)
     case lacksRestoredData(Inventory.Node)
@@ -52,10 +53,13 @@ package enum SetupObstacle: Equatable {
                 "there is no majority without the data of \(missing.joined(separator: ", ")): start those nodes with "
                 + "their own disks mounted. If those are gone for good, see \"A lost majority\" in "
                 + "docs/disaster-recovery.md"
+        case .movesWithoutMajority:
+            return "there is no leader. Unless the nodes that have not moved are a majority, install every node's "
+                + "current bundle, and restart it"
         case .noLeader: return "the nodes have not elected a leader yet"
         case .nameTaken(let name, let address):
-            return "the cluster has another \(name), at \(address). Rename the new node in \(inventoryFile), run "
-                + "vikdb setup renew, and install its new bundle"
+            return "the cluster has another \(name), at \(address). Run this again with -cancel \(name), and then "
+                + "vikdb setup add, which chooses a free name"
         case .removed(let node): return "\(node.name) runs, but is no longer a member. Stop it, or run: \(add(node))"
         case .lacksRestoredData(let node):
             return "\(node.name) has started without its restored data. Let it copy the others': "

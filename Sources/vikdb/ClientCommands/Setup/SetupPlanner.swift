@@ -71,7 +71,10 @@ package struct SetupPlanner {
         let areLinksUp = problems.isEmpty && (survey.links.isComplete || !survey.links.notes.isEmpty)
         // While a link is down, the cluster may depend on every node that runs.
         let needed: Set<String> = areLinksUp ? [] : Set(reports.keys)
-        if let change = inventory.nextChange(members, waiting: waiting, keeping: needed) { return .change(change) }
+        if let change = inventory.nextChange(members, waiting: waiting, responding: Set(reports.keys), keeping: needed)
+        {
+            return .change(change)
+        }
         var obstacles = expected.compactMap { failures[$0.name] ?? obstacle(for: $0, members) }
         obstacles += problems.map(SetupObstacle.links)
         if !problems.isEmpty, case .remove(let name)? = inventory.nextChange(members, waiting: [], keeping: []) {
@@ -117,6 +120,7 @@ package struct SetupPlanner {
 
     private var obstaclesToElection: [SetupObstacle] {
         let unreachable = expected.compactMap { failures[$0.name] }
+        if !inventory.moves.isEmpty { return unreachable + [.movesWithoutMajority] }
         if let missing = missingMajority { return unreachable + [.noMajority(missing: missing)] }
         // The links to a node that does not respond at all are down too, which would add nothing.
         guard unreachable.isEmpty else { return unreachable }

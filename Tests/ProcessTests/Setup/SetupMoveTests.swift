@@ -1,0 +1,59 @@
+import Testing
+import VikTestSupport
+
+extension ProcessTests {
+    /// The procedures of docs/members.md that change the inventory.
+    @Suite struct SetupMoveTests {
+        private let setup: LoopbackSetup
+
+        init() throws {
+            setup = try LoopbackSetup()
+            try setup.start("node1", "node2", "node3")
+            try setup.finish()
+            try setup.administer("put key value")
+        }
+
+        private func move(_ moves: [(name: String, host: String)], restarting names: [String]) throws {
+            var steps = ""
+            for move in moves { steps = try setup.succeed("vikdb setup move prod \(move.name) \(move.host)").output }
+            #expect(steps.contains("Restart \(names.joined(separator: ", ")), and run"), "\(steps)")
+            for name in names { setup.kill(name) }
+            for name in names { try setup.start(name) }
+            try setup.finish()
+            let members = try setup.administer("members -json")
+            for move in moves { #expect(members.contains("\(move.host):\(setup.replicationPort)"), "\(members)") }
+            #expect(try setup.administer("get key").hasPrefix("value"))
+            try setup.succeed("! grep -q former prod/inventory.json && ! grep -q new-addresses prod/*.bundle")
+        }
+
+        @Test func oneNodeMovesAndMovesBack() throws {
+            try move([("node3", "127.0.0.13")], restarting: ["node3"])
+            try move([("node3", "127.0.0.3")], restarting: ["node3"])
+        }
+
+        @Test func majorityMovesTogether() throws {
+            try move([("node1", "127.0.0.11"), ("node2", "127.0.0.12")], restarting: ["node1", "node2", "node3"])
+        }
+
+        @Test(arguments: ["node3 127.0.0.2", "node9 127.0.0.9"]) func impossibleMoveChangesNothing(words: String) throws
+        {
+            let before = try setup.fingerprint(of: "prod")
+            #expect(try setup.shell.run("vikdb setup move prod \(words)").exit == .code(64))
+            #expect(try setup.fingerprint(of: "prod") == before)
+        }
+
+        @Test func onlyANodeThatHasNotJoinedCanBeCancelled() throws {
+            try setup.succeed("vikdb setup add prod 127.0.0.4 -replace node2")
+            #expect(try setup.shell.run("vikdb setup finish prod -cancel node2").exit == .code(64))
+            let run = try setup.succeed("vikdb setup finish prod -cancel node4 -timeout 100s")
+            #expect(run.output.contains("node1, node2, node3 and all links"), "\(run.output)")
+        }
+
+        @Test func anotherClusterIsRecordedOnlyWhenItIsAdopted() throws {
+            try setup.succeed("sed -i 's/\"id\" : \"/&0/' prod/inventory.json")
+            #expect(try setup.shell.run("vikdb setup finish prod -timeout 100s").errors.contains("is neither the one"))
+            try setup.succeed("vikdb setup finish prod -adopt -timeout 100s")
+            try setup.finish()
+        }
+    }
+}

@@ -37,20 +37,29 @@ extension Simulation {
         planner.restart = node.restart
         do throws(StartError) {
             switch try planner.plan(reply: node.joinReply.take()) {
-            case .standalone: fail("\(node.nodeName) starts without its cluster")
+            case .standalone:
+                fail("\(node.nodeName) starts without its cluster")
+                return nil
             case .found(let own), .resume(let own):
                 node.restart = StartPlanner.Restart()
                 if own.id == node.member { return own }
-                fail("\(node.nodeName) takes itself for member \(own.id), but is \(node.member)")
+                // Its log ends before it was added again under its name. The members send it back to ask.
+                guard !node.member.isFounder, recovered.state.lastIndex.rawValue < node.member.rawValue else {
+                    fail("\(node.nodeName) takes itself for member \(own.id), but is \(node.member)")
+                    return nil
+                }
+                node.restart = StartPlanner.Restart(membersToAsk: own.contacts)
             case .ask(let question):
                 trace.note(24, UInt64(node.position), text: "\(node.nodeName) asks who it is")
                 node.startAttempt += 1
                 join(node, store: store, asking: question.members, attempt: node.startAttempt)
+                return nil
             }
         } catch {
             fail("\(node.nodeName) does not start: \(error)")
+            return nil
         }
-        return nil
+        return try identify(node, store: store, recovered)
     }
 
     private func join(_ node: SimulatedNode, store: StoreID, asking members: [HostPort], attempt: Int) {

@@ -246,6 +246,7 @@ extension Simulation {
             return own.term == core.term && own.leader == core.id && own.lastIndex == core.lastIndex
                 && own.commit == core.commit && process.shell.applied == core.commit
                 && oracle.configuration?.member(node.member)?.store == node.store && own.mayServeReads
+                && oracle.configuration?.member(node.member)?.address == process.address
         }
     }
 

@@ -1,4 +1,4 @@
-// swift-tools-version: 6.2
+// swift-tools-version: 6.3
 import Foundation
 import PackageDescription
 
@@ -115,7 +115,7 @@ let package = Package(
         layer("Service", on: ["Platform"], with: []),
         layer("Node", on: ["Platform", "Storage", "Service"], with: [logging, deque, heap]),
         layer("Recovery", on: ["Platform", "Storage", "Service", "Node"], with: []),
-        layer("Network", on: ["Platform"], with: ["CVikOpenSSL", nioTLS, nioSSL, logging]),
+        layer("Network", on: ["Platform"], with: ["CVikOpenSSL", nioEmbedded, nioTLS, nioSSL, logging]),
         layer("Transport", on: ["Platform", "Network"], with: [nioPosix, logging]),
         layer(
             "Gateway", on: ["Platform", "Service", "Network"], with: ["CVikDocuments", nioPosix, nioHTTP1, logging]),

@@ -8,13 +8,13 @@ set -euo pipefail
 
 task=${1:?usage: scripts/prerequisites.sh TASK}
 
-readonly swift=${SWIFT:-swift} swift_advice="VikDB needs Swift 6.2 or later: see https://www.swift.org/install/linux/"
+readonly swift=${SWIFT:-swift} swift_advice="VikDB needs Swift 6.3 or later: see https://www.swift.org/install/linux/"
 if ! command -v "$swift" >/dev/null; then
     echo "$swift_advice" >&2
     exit 1
 fi
 if [[ $("$swift" --version 2>&1) =~ Swift\ version\ ([0-9]+)\.([0-9]+) ]] &&
-    ((BASH_REMATCH[1] * 100 + BASH_REMATCH[2] < 602)); then
+    ((BASH_REMATCH[1] * 100 + BASH_REMATCH[2] < 603)); then
     echo "This is ${BASH_REMATCH[0]}, but $swift_advice" >&2
     exit 1
 fi

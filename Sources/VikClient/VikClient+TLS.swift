@@ -44,6 +44,11 @@ extension VikClient {
         private static func read(caFile: String?, certificateFile: String?, keyFile: String?) throws(VikError) -> TLS {
             var configuration = TLSConfiguration.makeClientConfiguration()
             configuration.minimumTLSVersion = .tlsv12
+            // By default BoringSSL verifies neither Ed25519 nor P-521.
+            configuration.verifySignatureAlgorithms = [
+                .ecdsaSecp256R1Sha256, .ecdsaSecp384R1Sha384, .ecdsaSecp521R1Sha512, .ed25519, .rsaPssRsaeSha256,
+                .rsaPssRsaeSha384, .rsaPssRsaeSha512, .rsaPkcs1Sha256, .rsaPkcs1Sha384, .rsaPkcs1Sha512,
+            ]
             if let caFile { configuration.trustRoots = .certificates(try Self.certificates(in: caFile)) }
             if let certificateFile, let keyFile {
                 configuration.certificateChain = try Self.certificates(in: certificateFile).map { .certificate($0) }

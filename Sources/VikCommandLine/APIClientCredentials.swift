@@ -97,7 +97,7 @@ package struct APIClientCredentials: Sendable {
         tls.certificateVerification = .none
         tls.trustRoots = .certificates([])
         return SecureChannel.handlers(
-            try NIOSSLClientHandler(context: NIOSSLContext(configuration: tls), serverHostname: name))
+            try NIOSSLClientHandler(context: CertifiedKey.context(tls), serverHostname: name))
     }
 
     private func secureHandlers(name: String?) throws -> [any ChannelHandler] {

@@ -84,7 +84,8 @@ extension ScenarioTests {
         simulation.run(for: Self.electionTime)
         simulation.crash(simulation.nodes[leader], restartAfter: nil)
         simulation.restart(away.position)
-        // Nobody is left who could tell the moved member from a clone.
+        // Nobody is left who could tell the moved member from a clone. If that member leads, it soon steps down.
+        simulation.run(for: 5 * Self.electionTime)
         #expect(simulation.awaitLeader(within: 10 * Self.electionTime) == nil)
         simulation.crash(away, restartAfter: nil)
         simulation.start(away, changing: moving.replicationAddress, to: address)

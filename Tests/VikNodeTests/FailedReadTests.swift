@@ -8,7 +8,7 @@ import VikStorage
 import VikTestSupport
 import VikWire
 
-/// What a read that meets damage costs: that read, and never the node (invariants 33 and 55).
+/// What meeting damage costs: the work that needs those bytes, and never the node (invariants 33 and 55).
 @Suite struct FailedReadTests {
     /// A standalone node with one table and one segment, each of which holds all keys.
     private struct Node {
@@ -139,6 +139,68 @@ import VikWire
 
         #expect(node.shell.failure == nil)
         #expect(node.findings == [file])
+    }
+
+    private static func increments(of numbers: Range<Int>) -> [Transaction.Operation] {
+        numbers.map { .increment(key: Array("key\($0)".utf8), by: 1) }
+    }
+
+    @Test func writeWhoseKeysCannotBeReadIsNotProposed() throws {
+        let node = try Node()
+        let file = try node.flipBit(inFileEndingIn: ".sst")
+        let last = node.shell.core.lastIndex
+
+        let write = node.shell.propose(Proposal(Transaction(then: Self.increments(of: 6..<46))))
+        node.shell.tick(20, running: Lane.allCases)
+
+        #expect(node.shell.rejection(of: write) != nil && node.shell.core.lastIndex == last)
+        #expect(node.findings == [file] && node.isServed(Self.intactKey))
+    }
+
+    @Test func writeThatMeetsDamagePausesApplyingAndIsNeverSkipped() throws {
+        let node = try Node()
+        let file = try node.flipBit(inFileEndingIn: ".sst")
+
+        let write = node.shell.propose(Proposal(Transaction(then: Self.increments(of: 6..<7))))
+        node.shell.tick(300, running: Lane.allCases)
+
+        #expect(node.shell.failure == nil && node.findings == [file])
+        #expect(node.shell.outcome(of: write) != nil && !node.shell.isWritten(write))
+        let notices = node.shell.lines.filter { $0.contains("cannot apply its log") }
+        #expect(notices.count == 1 && node.shell.status.appliedIndex < node.shell.core.commit, "\(node.shell.lines)")
+        let later = node.shell.put([1])
+        node.shell.tick()
+        #expect(node.shell.rejection(of: later) != nil)
+        #expect(!node.isServed(Self.intactKey) && node.backUp() == (0, false))
+        let stale = node.outcome(of: node.shell.read(Self.intactKey, ReadOptions(.stale)))
+        if case .served? = stale {} else { Issue.record("\(String(describing: stale))") }
+    }
+
+    @Test func expiryThatMeetsDamageStopsNoNode() throws {
+        let node = try Node(lifetime: .limited(.seconds(5)))
+        let file = try node.flipBit(inFileEndingIn: ".sst")
+
+        node.shell.tick(1_000, running: Lane.allCases)
+
+        #expect(node.shell.failure == nil && node.findings == [file])
+    }
+
+    @Test func mergeThatMeetsDamageIsNotRetried() throws {
+        let node = try Node()
+        _ = node.shell.put([1], key: "key3")
+        node.shell.tick(5, running: Lane.allCases)
+        let file = try node.flipBit(inFileEndingIn: ".sst")
+
+        node.shell.engine.requestMerge()
+        node.shell.tick(300, running: Lane.allCases)
+
+        #expect(node.shell.failure == nil && node.findings == [file])
+        node.shell.tick(running: [])
+        #expect(node.shell.waitingJobs(.background) == 0)
+        #expect(node.isServed(Self.intactKey))
+        let write = node.shell.put([2], key: "key2")
+        node.shell.tick(5, running: Lane.allCases)
+        #expect(node.shell.isWritten(write))
     }
 
     @Test func backupAfterAFailedOneIsRejectedAtOnceUntilTheFileCanBeRead() throws {

@@ -96,6 +96,39 @@ struct MemberAddressTests {
         #expect(Set(node.peers.asked) == [ShellHarness.address(2)])
     }
 
+    /// The old machines of a moved majority can elect a leader among themselves.
+    @Test(arguments: [false, true]) func nodeWithALeaderAsksOnlyIfAMemberRejectsIt(isRejected: Bool) throws {
+        let node = try Self.follower()
+        let state = LinkState.failed(isRejected ? .rejected : .refused, error: "")
+        let link = PeerLinks(
+            member: ShellHarness.member(3), address: ShellHarness.address(3), nodeName: nil, outgoing: state,
+            incoming: .unexplained)
+        node.handle(.peer(.linksChanged([link])))
+        node.tick()
+        #expect(node.core.leader != nil && node.peers.asked.isEmpty != isRejected)
+    }
+
+    @Test func movedMemberCountsForNoFurtherMoveUntilItRespondsAgain() throws {
+        let node = try ShellHarness(members: 3)
+        node.elect()
+        node.acknowledge(from: 2, 3)
+        for _ in 0..<3 {
+            node.tick(2, answeredBy: [2, 3])
+            node.acknowledge(from: 2, 3)
+        }
+        func isProposed(_ name: String) -> Bool {
+            let before = node.core.lastIndex
+            _ = node.administer(.setMember(nodeName: name, address: "new-\(name):1", becomesVoter: true))
+            return node.core.lastIndex > before
+        }
+        try #require(isProposed("node2"))
+        node.run(.log)
+        node.acknowledge(from: 2, 3)
+        #expect(!isProposed("node3"))
+        node.tick(1, answeredBy: [2])
+        #expect(isProposed("node3"))
+    }
+
     private static func record(_ address: String, isCommitted: Bool = true, in node: ShellHarness) {
         var members = node.configuration.members
         for position in members.indices where members[position].id == ShellHarness.member(3) {

@@ -200,9 +200,9 @@ final class ShellHarness {
         read(.get(key: Array(key.utf8)))
     }
 
-    func read(_ query: Query, as token: TokenID = 0) -> UInt64 {
+    func read(_ query: Query, _ options: ReadOptions = .linearizable, as token: TokenID = 0) -> UInt64 {
         lastRequestID += 1
-        var options = ReadOptions.linearizable
+        var options = options
         options.token = token
         shell.handle(.request(.read(query, options, replies.sink.caller(lastRequestID))))
         return lastRequestID

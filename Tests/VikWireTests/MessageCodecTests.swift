@@ -256,7 +256,7 @@ import VikWire
         let example = SpecExamples[name]
         let channel = try #require(Samples.messages.first { $0.name == name }).message.channel
         // The flags, and what they announce, may be left out together.
-        let optional = ["heartbeat-reply-full": 1, "heartbeat-reply-health": 5][name]
+        let optional = ["heartbeat-reply-full": 1, "heartbeat-reply-health": 5, "label-reply": 24][name]
         for missing in 1...example.readableBytes - Frame.headerBytes where missing != optional {
             let bytes = example.reframed { $0.moveWriterIndex(to: $0.writerIndex - missing) }
             #expect(Self.rejection(of: bytes, on: channel) != nil, "without its last \(missing) bytes")

@@ -345,7 +345,7 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
 
     private func token(of slot: Int) -> TokenID { slots[slot]?.connection.tokenID ?? 0 }
 
-    private func source(of slot: Int) -> SourceAddress {
+    func source(of slot: Int) -> SourceAddress {
         var source = slots[slot]?.seat.source ?? SourceAddress(nil)
         source.token = token(of: slot).rawValue
         return source

@@ -51,7 +51,7 @@ package enum PeerEvent: Sendable {
     /// The connection that carries entries to a member is open, or broke.
     case appendsOpened(MemberID)
     case appendsCutOff(MemberID)
-    /// That connection broke because its data was not acknowledged.
+    /// That connection, or the one for a snapshot, broke because its data was not acknowledged.
     case appendsTimedOut(MemberID)
     /// The state of the links with all peers, for the status and the log. No decision depends on it.
     case linksChanged([PeerLinks])
@@ -85,12 +85,14 @@ package enum JobResult: Sendable {
     case logHasRoom
     /// The apply lane applied a run of entries.
     case applied(AppliedRun)
+    /// The next entry needs a table that cannot be read.
+    indirect case applyFailed(StorageError)
     /// The prefetch lane read the keys of a group of entries.
     case entriesPrefetched(PrefetchCause)
     /// The prefetch lane read the keys of a waiting write, and measured it.
     indirect case writePrefetched(PrefetchTicket, MeasuredWork)
-    /// The fetch lane looked up the next expiry deadlines for the leader of this term.
-    indirect case deadlines(DeadlineScan, in: Term)
+    /// The fetch lane looked up the next expiry deadlines for the leader of this term; nil if it could not.
+    indirect case deadlines(DeadlineScan?, in: Term)
     /// The fetch lane computed the results of those among some renewals that are certain.
     case renewalsPredicted([RenewalPrediction])
     /// The fetch lane looked for stale records; nil if it could not.
@@ -173,6 +175,8 @@ package enum BackgroundOutcome: Equatable, Sendable {
     case done
     /// Files were removed, and none was written.
     case removed
+    /// A merge could not read a table.
+    case abandoned
     /// A merge is due, but was not started for lack of disk space.
     case postponed
     /// The disk has no room for the file at this path.
@@ -223,6 +227,18 @@ struct NodeLanes: Sendable {
                 inbox.post(.job(.readFailed(error)))
                 return fallback(error)
             }
+        }
+    }
+
+    /// Runs such a read within a job.
+    ///
+    /// - Returns: nil if it fails.
+    func attempt<Value>(_ read: () throws(StorageError) -> Value) -> Value? {
+        do {
+            return try read()
+        } catch {
+            inbox.post(.job(.readFailed(error)))
+            return nil
         }
     }
 

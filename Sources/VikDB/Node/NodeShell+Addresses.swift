@@ -18,6 +18,10 @@ extension NodeShell {
             AddressRequest(clusterID: cluster), at: addressesToAsk.filter { !members.lacks(.addresses, at: $0) })
     }
 
+    func updatePeers() {
+        if let changed = discovery.takeChangedPeers(&core) { peers.setPeers(changed) }
+    }
+
     func followOwnMove() {
         let move: OwnMove? = discovery.addresses.ownMove(core)
         // Its followers are about to drop it.

@@ -49,24 +49,30 @@ extension NodeShell {
             let served = expiry.time.served
             let term = core.term
             let limit = options.maxRecordsPerEntry
-            lanes.run(.fetch) { [lanes] () throws(StorageError) in
+            lanes.runRead(.fetch) { [lanes] () throws(StorageError) in
                 let view = lanes.engine.view()
                 let scan = try DeadlineScan(view, from: start, after: served, in: term, limit: limit)
                 // Reading the due keys now spares the apply lane from waiting for the disk when it expires them. So
                 // one entry expires no more of them than stay in the block cache.
                 let lookups = try view.lookups(of: scan.due)
-                return try ParallelRead.run(lookups, maxBytes: lanes.engine.options.readAheadBytes, on: lanes) { read in
+                return ParallelRead.run(lookups, maxBytes: lanes.engine.options.readAheadBytes, on: lanes) { read in
                     var scan = scan
                     if read.count < lookups.count { scan.cut(to: max(1, lookups[read.count].deadlinePosition)) }
                     return .job(.deadlines(scan, in: term))
                 }
+            } onError: { _ in
+                .job(.deadlines(nil, in: term))
             }
         case .propose(let due): proposeClockEntry(expiring: due)
         case nil: break
         }
     }
 
-    func finish(_ scan: DeadlineScan, in term: Term) {
+    func finish(_ scan: DeadlineScan?, in term: Term) {
+        guard let scan else {
+            health.noteFailedDuty(at: now)
+            return expiry.time.failScan(in: term)
+        }
         guard expiry.finish(scan, in: term, now: now) else { return }
         admission.follow(expiryStatus)
         if !scan.due.isEmpty { status.metrics.expiryDelay = scan.lateness }

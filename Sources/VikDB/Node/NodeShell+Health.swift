@@ -6,7 +6,8 @@ import VikWire
 extension NodeShell {
     /// Called once per tick.
     func checkHealth() {
-        let committed = max(core.commit, catchingUp.confirmed ?? 0)
+        // A pause is reported on its own.
+        let committed = isPaused ? applied : max(core.commit, catchingUp.confirmed ?? 0)
         // A full disk also stalls the engine, and is reported on its own.
         let turns = health.tick(
             lanes.monitor, groupAge: core.ageOfPendingWrite ?? .zero,
@@ -16,9 +17,9 @@ extension NodeShell {
         health.observe(hasLeader: core.leader != nil, now: now)
         // Followers flush at about the same time, so a slow flush must not make them all decline a transfer.
         let lag = max(applier.stage.lag, health.log.delay)
-        core.isBehind = lag >= options.successorLag || health.lanes.isStalled
+        core.isBehind = lag >= options.successorLag || health.lanes.isStalled || isUnfitToLead
         let longestDelay = max(lag, health.lanes.delay)
-        core.health.isUnhealthy = longestDelay >= options.successorLag || health.wasRecentlyStalled
+        core.health.isUnhealthy = longestDelay >= options.successorLag || health.wasRecentlyStalled || isUnfitToLead
         events.logStall(turns.log, delay: health.log.delay)
         events.laneStall(turns.lanes, health.slowestLane, delay: health.lanes.delay)
         events.applyStall(turns.apply, delay: health.apply.delay, applied: applied, committed: committed)
@@ -30,7 +31,7 @@ extension NodeShell {
         handover.observe(core, isDiskFull: disk.isFull, isEngineBottleneck: isBottleneck)
         guard core.isLeader, !core.isTransferringLeadership else { return }
         // The engine of a full disk stalls although nothing hangs.
-        let isStalled = disk.isFull ? health.isDiskStalled : health.isStalled
+        let isStalled = isUnfitToLead || (disk.isFull ? health.isDiskStalled : health.isStalled)
         guard let weakness = handover.reasonForAttempt(isStalled: isStalled, at: now) else { return }
         let peers = core.progressOfPeers
         guard let best = peers.map(fitness).max(), best > weakness.fitness else { return }
@@ -40,6 +41,9 @@ extension NodeShell {
             if hasBegun { return events.transfersLeadership(to: successor, because: weakness, in: core.term) }
         }
     }
+
+    /// Whether damage keeps this node from applying entries, expiring keys or sending snapshots.
+    private var isUnfitToLead: Bool { isPaused || health.hasFailedDuty(within: options.stallCalmTime, at: now) }
 
     private func fitness(of peer: RaftCore.PeerProgress) -> Fitness {
         guard isResponsiveVoter(peer), !peer.health.isUnhealthy, !peer.isInstalling else { return .stalled }

@@ -78,6 +78,8 @@ extension NodeShell {
     private func propose(_ change: MembershipChange) throws(AdminRejection) -> (index: LogIndex, term: Term) {
         // Record addresses first: no node can be added while the log lacks an existing member's address.
         relocate()
+        // A move may have been committed since the last tick.
+        updatePeers()
         do throws(MembershipRejection) {
             let (index, term) = try core.propose(change)
             events.changesMembers(change, at: index)

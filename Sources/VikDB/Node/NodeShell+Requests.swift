@@ -12,6 +12,8 @@ extension NodeShell {
                 .stopping
             } else if !standing.mayServeReads {
                 standing.isRemoved ? .removed : .notReady("the node has not joined the cluster yet")
+            } else if let damageNotice, !request.isServedWhileDamaged(freshness, applied: applied) {
+                .notReady(damageNotice)
             } else {
                 nil
             }
@@ -38,7 +40,10 @@ extension NodeShell {
 
     /// Responds to all pending requests, because the node is stopping or has failed.
     package func abandonEverything() {
-        let rejection = failure.map { Rejection.failed("\($0)") } ?? .stopping
+        abandonEverything(because: failure.map { Rejection.failed("\($0)") } ?? .stopping)
+    }
+
+    func abandonEverything(because rejection: Rejection) {
         writes.abandonProposed(after: 0, .stopping, &replies)
         writes.rejectAdmitted(rejection, &replies)
         while let write = admission.removeOldest(arrivedBy: now) {
@@ -63,5 +68,13 @@ extension NodeShell {
         case .report(_, _, let caller): replies.append(.noReport(adminRejection), to: caller)
         case .abandonBackup: break
         }
+    }
+}
+
+extension PendingReads.Request {
+    /// A backup of a state that lacks acknowledged writes would pass for a complete one.
+    fileprivate func isServedWhileDamaged(_ freshness: ReadOptions, applied: LogIndex) -> Bool {
+        if case .backup = self { return false }
+        return freshness.consistency == .stale && freshness.minIndex <= applied
     }
 }

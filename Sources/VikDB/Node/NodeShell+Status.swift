@@ -106,6 +106,7 @@ extension NodeShell {
     /// Why this node cannot serve as a full member; nil if it can.
     private var trouble: String? {
         if let failure { return "\(failure)" }
+        if let damageNotice { return damageNotice }
         if core.isRemoved {
             return "this node was removed from the cluster: stop it, or re-add it to make it a member again"
         }

@@ -102,7 +102,7 @@ extension NodeShell {
     func backgroundEnded(_ outcome: BackgroundOutcome) {
         background.ended(outcome, options: options, now: now)
         switch outcome {
-        case .removed: break
+        case .removed, .abandoned: break
         case .done:
             disk.setRejectedTable(nil)
             events.wroteTables()

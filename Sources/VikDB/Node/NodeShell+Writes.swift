@@ -18,7 +18,7 @@ extension NodeShell {
     func admitWrite(_ proposal: Proposal, _ caller: Caller<WriteOutcome>) {
         let write = ClientWrite(proposal: proposal, caller: caller, cost: cost(of: proposal), tick: now)
         // A forwarded write needs no room in this node's log or engine.
-        let isForwarded = phase == .running && leader(for: proposal) != nil
+        let isForwarded = phase == .running && applier.stage.damage == nil && leader(for: proposal) != nil
         if !isForwarded, let rejection = rejectionOfWrite(proposal, write.cost.class) {
             return reject(write, rejection)
         }
@@ -48,6 +48,7 @@ extension NodeShell {
     /// Why the node accepts no such write, however short its queue is.
     func rejectionOfWrite(_ proposal: Proposal, _ class: WriteCost.Class) -> Rejection? {
         if phase != .running { return .stopping }
+        if let damageNotice { return .notReady(damageNotice) }
         let standing = standing
         if standing.isRemoved { return .removed }
         if !core.isLeader, let leader = leaderHello, !awaitsLeader(proposal) {
@@ -90,6 +91,8 @@ extension NodeShell {
             // The disk may have filled up while the write was waiting.
             case .release(let write) where core.isLeader && isOutOfSpace(for: write.proposal, write.cost.class):
                 reject(write, .diskFull)
+            case .release(let write) where write.cost.isUnreadable:
+                reject(write, .notReady("it cannot read the keys of this write"))
             case .release(let write): writes.admit(write, deadline: now + options.leaderWait)
             }
         }
@@ -218,12 +221,24 @@ extension NodeShell {
         if core.isLeader { applier.stages.noteCommitted(through: core.commit) }
         if applier.renewals.hasWork { replyToRenewalsEarly() }
         guard !installation.isReplacing else { return }
-        do throws(StorageError) {
-            guard let run = try applier.begin(&core, &writes, clock: clock) else { return }
-            finishApplying(run, duration: .zero)
-            serveReads()
-        } catch {
-            fail(error)
+        guard let run = applier.begin(&core, &writes, clock: clock) else { return }
+        finishApplying(run, duration: .zero)
+        serveReads()
+    }
+
+    /// The node goes on voting and storing the log, so that damage to a key stops no majority (invariant 33).
+    func pauseApplying(because error: StorageError) {
+        applier.stage.pause(because: error)
+        suspect(error)
+        events.cannotApply(damageNotice ?? "")
+        abandonEverything(because: .notReady(damageNotice ?? ""))
+    }
+
+    /// Nil unless applying is paused.
+    var damageNotice: String? {
+        applier.stage.damage.map {
+            "it cannot apply its log (\($0)), so it serves only stale reads, which lack every write after version "
+                + "\(applied); see \"Damaged stores\" in \(StoreTexts.guide)"
         }
     }
 

@@ -162,6 +162,8 @@ package final class NodeShell {
     package var applied: LogIndex { applier.stage.applied }
     package var checkSummary: CheckSummary { checks.summary }
     package var isClosed: Bool { phase == .closed }
+    /// Whether applying has met damage.
+    package var isPaused: Bool { applier.stage.damage != nil }
     package var isInBackground: Bool { background.isBusy }
     package var failure: StorageError? { if case .failed(let error) = phase { error } else { nil } }
 
@@ -281,8 +283,11 @@ package final class NodeShell {
             core.logHasRoom()
             diskChanged()
         case .applied(let run): finishApplying(run, duration: clock() - applier.runStart)
+        case .applyFailed(let error): pauseApplying(because: error)
         case .entriesPrefetched(let cause): applier.prefetch.finish(cause)
-        case .writePrefetched(let ticket, let work): admission.finishPrefetch(ticket, work)
+        case .writePrefetched(let ticket, let work):
+            if work.isUnreadable { health.noteFailedDuty(at: now) }
+            admission.finishPrefetch(ticket, work)
         case .deadlines(let scan, let term): finish(scan, in: term)
         case .renewalsPredicted(let predictions): applier.renewals.finishJob(predictions)
         case .staleRecords(let scan): expiry.finish(scan, isDiskFull: disk.isFull, now: now)
@@ -295,7 +300,8 @@ package final class NodeShell {
             if entries.isEmpty { core.discard(through: lanes.log.base.index) }
             core.fetched(entries, for: member)
         case .snapshotProgress(let member, let transfer, let progress):
-            outgoing.progressed(for: member, transfer, progress, now: now)
+            if case .unreadable = progress { health.noteFailedDuty(at: now) }
+            outgoing.progressed(for: member, transfer, progress, core: &core, now: now)
         case .snapshotInstallation(let progress):
             if let installed = installation.progressed(progress, core: &core, now: now) {
                 finishInstalling(installed.offer, installed.configuration)
@@ -395,7 +401,7 @@ package final class NodeShell {
     private func refresh() {
         hasTicked = false
         reads.boundViews()
-        if let changed = discovery.takeChangedPeers(core) { peers.setPeers(changed) }
+        updatePeers()
         if identity.isReplicated { followAddresses() }
         publishSizes()
     }

@@ -1,3 +1,4 @@
+import Glibc
 import NIOCore
 
 /// The port for all file I/O in the log and the engine. The simulator and the crash tests implement it with a disk that
@@ -141,8 +142,10 @@ extension File {
     /// After a failed sync, the page cache has bytes that never reached the disk. On ext4, they may not reach it even
     /// if they are written and synced again, unless their pages are dropped first.
     package func syncAndDropCache(in range: Range<UInt64>) throws(StorageError) {
-        // Linux drops only clean folios that lie wholly within the range, and a folio may be this large.
-        let folioBytes: UInt64 = 2 << 20
+        // Linux drops only clean folios that lie wholly within the range, and a folio may be as large as what one page
+        // of a page table maps: 2 MiB with pages of 4 KiB, and 512 MiB with pages of 64 KiB.
+        let pageBytes = UInt64(getpagesize())
+        let folioBytes: UInt64 = pageBytes * (pageBytes / 8)
         let start = range.lowerBound / folioBytes * folioBytes
         let end = (range.upperBound / folioBytes + 1) * folioBytes
         try sync()

@@ -86,8 +86,13 @@ final class IdentityCheck {
             newAddress = nil
             nextLookUp = .now() + options.maxRetryDelay
             guard !isOver else { return }
-            guard ((try? result.get()) ?? []).contains(where: SystemHosts.isAssigned) else {
-                return logWaiting(for: move)
+            let local: [SocketAddress] = ((try? result.get()) ?? []).filter(SystemHosts.isAssigned)
+            guard !local.isEmpty else {
+                return logWaiting(for: move, "is not this machine's: start it where that address leads, with")
+            }
+            // After a failed restart, nobody could tell the node that the move was taken back.
+            guard move.address.port == own.address?.port || local.allSatisfy(SystemHosts.canBind) else {
+                return logWaiting(for: move, "is in use: free that port, and it restarts there, as it would with")
             }
             isOver = true
             logger.notice("this node has a new address: restarting there", metadata: ["address": "\(move.address)"])
@@ -95,12 +100,12 @@ final class IdentityCheck {
         }
     }
 
-    private func logWaiting(for move: OwnMove) {
+    private func logWaiting(for move: OwnMove, _ obstacle: String) {
         guard loggedMove != move.address, let old = own.address else { return }
         loggedMove = move.address
         logger.warning(
             """
-            this node has a new address, which is not this machine's: move its directories there, and start it with \
+            this node has a new address, which \(obstacle) \
             -new-addresses \(old)=\(move.address). To keep it here, run: vikdb add \(own.nodeName.shellQuoted) \
             \(old.description.shellQuoted)
             """)

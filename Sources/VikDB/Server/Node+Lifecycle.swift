@@ -39,7 +39,7 @@ extension Node {
         let executor = ThreadExecutor()
         do throws(StartError) {
             own.logWarnings(to: logger)
-            try settings.requireClosedPort(at: own.address, stores.recovered)
+            try settings.requireClosedPort(of: own, stores.recovered)
             let apiAddress: HostPort = settings.announcedAPIAddress(own: own.address, boundPort: api.port)
             let identity: NodeIdentity = own.identity(
                 settings.replication, store: stores.store,
@@ -217,8 +217,8 @@ extension PeerSecurity {
 
 extension NodeSettings {
     /// Whoever reaches an open replication port can read and write everything (invariant 63).
-    fileprivate func requireClosedPort(at address: HostPort?, _ recovered: RecoveredNode) throws(StartError) {
-        guard let address, !address.isLoopback, replication?.credentials == nil else { return }
+    fileprivate func requireClosedPort(of own: OwnMember, _ recovered: RecoveredNode) throws(StartError) {
+        guard let address = own.address, !address.isLoopback, replication?.credentials == nil else { return }
         let restriction: String
         if apiListen?.isLoopback == true {
             restriction = "-addr serves only this machine"
@@ -226,11 +226,13 @@ extension NodeSettings {
             restriction = "clients need certificates"
         } else {
             do throws(StorageError) {
-                guard try recovered.willEnforceTokens(hasRootToken: rootToken?.current != nil) else { return }
+                // The empty store of a node that joins says nothing about its cluster.
+                let mayFound: Bool = rootToken?.current != nil && own.joined == nil
+                guard try recovered.willEnforceTokens(hasRootToken: mayFound) else { return }
             } catch {
                 throw .storage(error)
             }
-            restriction = "clients need access tokens"
+            restriction = "this node would enforce access tokens"
         }
         throw .flags(
             "\(restriction), but whoever reaches \(address) could read and write everything. Give every node the "

@@ -207,7 +207,7 @@ final class NodeLoop: TransportDelegate, NIOScheduledCallbackHandler {
     func transportDisconnected(_ member: MemberID, _ channel: PeerChannel, because reason: CloseReason) {
         handle(channel == .snapshot ? .peer(.snapshotDisconnected(member)) : .peer(.peerDisconnected(member)))
         if channel == .bulk { handle(.peer(.appendsCutOff(member))) }
-        if channel == .bulk, reason == .unacknowledged { handle(.peer(.appendsTimedOut(member))) }
+        if channel != .control, reason == .unacknowledged { handle(.peer(.appendsTimedOut(member))) }
         schedulePump()
     }
 

@@ -128,10 +128,13 @@ package enum SystemHosts {
         return ip.hasPrefix("127.") || devices.contains { $0.address?.ipAddress == ip }
     }
 
-    private static func canBind(to address: SocketAddress) -> Bool {
+    package static func canBind(to address: SocketAddress) -> Bool {
         let descriptor = socket(Int32(address.protocol.rawValue), Int32(SOCK_STREAM.rawValue), 0)
         guard descriptor >= 0 else { return false }
         defer { close(descriptor) }
+        // Connections of a program that has ended are no obstacle.
+        var enabled: Int32 = 1
+        setsockopt(descriptor, SOL_SOCKET, SO_REUSEADDR, &enabled, socklen_t(MemoryLayout<Int32>.size))
         return address.withSockAddr { pointer, size in bind(descriptor, pointer, socklen_t(size)) == 0 }
     }
 

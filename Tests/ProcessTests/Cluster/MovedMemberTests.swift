@@ -142,7 +142,7 @@ extension ProcessTests {
             try cluster.succeed("vikdb add node3 \(cluster.address(3)); vikdb certs \(cluster.network.address(3))")
             let former = try cluster.start(node: 2, on: 2, cluster.founders)
             let flag = try poll(for: "the advice in \(former.errors)") {
-                former.errors.firstMatch(of: /start it with (-new-addresses \S+)\. To keep/)?.1
+                former.errors.firstMatch(of: /leads, with (-new-addresses \S+)\. To keep/)?.1
             }
             try cluster.stop(former)
             let moved = try cluster.start(node: 2, on: 3, "\(cluster.founders) \(flag)")

@@ -85,7 +85,10 @@ extension ProcessTests {
             TextFile.write("\(CuttingProxy.target) localhost\n", to: hosts)
             let behindProxy = NodeProcess(
                 nodeName: lost.nodeName, apiPort: lost.apiPort, directory: lost.directory,
-                prefix: ["unshare", "--mount", "sh", "-c", #"mount --bind "$0" /etc/hosts && exec "$@""#, hosts],
+                prefix: [
+                    "/usr/bin/env", "unshare", "--mount", "sh", "-c", #"mount --bind "$0" /etc/hosts && exec "$@""#,
+                    hosts,
+                ],
                 flags: flags + ["-node-id", lost.nodeName, "-join", cluster.replicationAddresses])
             defer { behindProxy.kill() }
 

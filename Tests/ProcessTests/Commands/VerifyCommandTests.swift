@@ -70,7 +70,7 @@ extension ProcessTests {
             #expect(try Finished.wait(for: "", from: ["verify"], at: cluster.nodes).exit == .code(0))
         }
 
-        @Test func damageThatStoppedANodeIsStillReportedAfterItsRestart() throws {
+        @Test func damageThatPausedANodeIsStillReportedAfterItsRestart() throws {
             let node = try SingleNode()
             defer { extendLifetime(node) }
             try node.fill()
@@ -86,12 +86,12 @@ extension ProcessTests {
             let table = try #require(names.last { $0.hasSuffix(".sst") })
             try TextFile.damage("some value 3", in: tables + table)
             try node.process.start()
-            try poll(for: "the node's exit") {
+            try poll(for: "the pause") {
                 // Every node must evaluate the condition to apply this write.
                 _ = try? node.process.client().request("PUT", "/raw/key3", body: "new", headers: ["If-Match: *"])
                 return node.process.log.contains("is corrupt") ? () : nil
             }
-            _ = try node.process.waitForExit()
+            try node.stop()
             try TextFile.damage("rome value 3", in: tables + table)
 
             try node.process.start()

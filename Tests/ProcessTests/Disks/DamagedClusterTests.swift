@@ -11,7 +11,7 @@ extension ProcessTests {
         private static func value(of key: String) -> String { "value of \(key)" + String(repeating: ".", count: 5_000) }
 
         private static func startCluster(damagingFilesEndingIn suffix: String) throws -> ClusterProcess {
-            // The keys cause a flush, but no merge, which would stop a damaged node.
+            // The keys cause a flush, but no merge.
             let flags = ["-log-segment-size", "1MiB", "-memtable-max-size", "80KiB"]
             let cluster = ClusterProcess(flags: ClusterProcess.stableLeaderFlags + flags)
             try cluster.start()
@@ -51,6 +51,30 @@ extension ProcessTests {
             #expect(rejected.status == 503 && rejected.text.contains("node_failed"), "\(rejected.text)")
             #expect(try client.request("GET", "/raw/key14?consistency=stale").status == 200)
             try Self.expectFindingsOnRunningNodes(cluster)
+        }
+
+        @Test func writeThatMeetsDamageOnAMajorityLeavesTheIntactNodeToServe() throws {
+            let cluster = try Self.startCluster(damagingFilesEndingIn: ".sst")
+            defer { extendLifetime(cluster) }
+
+            // A damaged leader might reject the write before it is proposed.
+            try poll(for: "the intact node to lead") {
+                _ = try Finished(["transfer", "node3"], at: cluster.nodes)
+                return try cluster.waitForLeader() === cluster.nodes[2] ? () : nil
+            }
+            _ = try Finished(["put", "key13", "new", "-if-version", "1"], at: cluster.nodes)
+
+            for node in cluster.nodes.prefix(2) { try node.waitForLine("cannot apply its log") }
+            try poll(for: "a write") {
+                try Finished(["put", "later", "value"], at: cluster.nodes).exit == .code(0) ? () : nil
+            }
+            #expect(try Finished(["get", "key13"], at: cluster.nodes).output.hasPrefix("value of key13"))
+            for node in cluster.nodes.prefix(2) {
+                #expect(try node.client().request("GET", "/readyz").status == 503)
+                #expect(try node.client().request("GET", "/raw/key14?consistency=stale").status == 200)
+                node.signal(SIGTERM)
+                #expect(try node.waitForExit() == .code(0))
+            }
         }
 
         @Test func watchOfADamagedLogMovesOnAndSkipsNothing() throws {

@@ -50,6 +50,53 @@ extension ProcessTests {
             #expect(try names(after: "rm certs/10.0.0.1.pem; vikdb certs -renew 10.0.0.1") == "IP Address:10.0.0.1\n")
         }
 
+        private static func issue(_ key: String, in shell: CommandShell) throws {
+            let made = try shell.run(
+                """
+                umask 077; vikdb certs localhost && cd certs && openssl req -x509 -newkey \(key) -nodes -subj /CN=node \
+                  -CA ca.pem -CAkey ca.key -addext subjectAltName=DNS:localhost -addext basicConstraints=CA:FALSE \
+                  -keyout localhost.key -out localhost.pem
+                """)
+            try #require(made.exit == .code(0), "\(made.errors)")
+        }
+
+        private static let files = "-tls-cert-file certs/localhost.pem -tls-key-file certs/localhost.key"
+
+        @Test(arguments: ["ed25519", "ec -pkeyopt ec_paramgen_curve:P-521"])
+        func nodesAndCommandsVerifyEveryKeyThatANodeAccepts(key: String) throws {
+            let shell = CommandShell()
+            try Self.issue(key, in: shell)
+            let ports = (0..<4).map { _ in Ports.take() }
+            let nodes = try [0, 1].map { number in
+                try shell.start(
+                    "node\(number)",
+                    """
+                    exec vikdb -node-id node\(number) -data-dir node\(number) -addr localhost:\(ports[number]) \(Self.files) \
+                      -cluster localhost:\(ports[2]),localhost:\(ports[3]) -advertise-replication localhost:\(ports[2 + number]) \
+                      -peer-cert-file certs/localhost.pem -peer-key-file certs/localhost.key -peer-ca-file certs/ca.pem
+                    """)
+            }
+            defer { for node in nodes { node.kill() } }
+            let put = try shell.run(
+                "vikdb put k v -endpoints localhost:\(ports[0]) -tls-ca-file certs/ca.pem -timeout 60")
+            #expect(put.exit == .code(0), "\(put.errors) \(nodes[0].errors)")
+        }
+
+        @Test(arguments: ["ec -pkeyopt ec_paramgen_curve:P-224", "rsa:512"])
+        func nodeRejectsAKeyWithWhichNoHandshakeSucceeds(key: String) throws {
+            let shell = CommandShell()
+            try Self.issue(key, in: shell)
+            let run = try shell.run("timeout 60 vikdb -addr localhost:\(Ports.take()) \(Self.files)")
+            #expect(run.errors.contains("certs/localhost.key"), "\(run.errors)")
+        }
+
+        @Test(arguments: ["certs db_1.example", "setup create prod db_1.example"])
+        func nameThatNoClientCouldMatchGetsNoCertificate(command: String) throws {
+            let shell = CommandShell()
+            let run = try shell.run("vikdb \(command)")
+            #expect(run.exit == .code(64) && run.errors.contains("no client could match"), "\(run.errors)")
+        }
+
         @Test func nodeWithoutACAFileWarnsBeforeItsAuthorityExpires() throws {
             let shell = CommandShell()
             let made = try shell.run(

@@ -55,7 +55,7 @@ extension ProcessTests {
             #expect(try refusal("", then: "vikdb put a b -timeout 60") == nil)
             #expect(try refusal("-root-token-file root") == nil)
             #expect(try refusal(secured, then: "\(mode) enforce") == nil)
-            #expect(try refusal("")?.contains("clients need access tokens") == true)
+            #expect(try refusal("")?.contains("would enforce access tokens") == true)
             #expect(try refusal(secured, then: "\(mode) off") == nil)
             #expect(try refusal("") == nil)
         }

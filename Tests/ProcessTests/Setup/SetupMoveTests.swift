@@ -35,6 +35,27 @@ extension ProcessTests {
             try move([("node1", "127.0.0.11"), ("node2", "127.0.0.12")], restarting: ["node1", "node2", "node3"])
         }
 
+        @Test func moveThatIsCalledOffLeavesTheSettingsAsTheyWere() throws {
+            let install = "for n in node1 node2 node3; do vikdb setup install prod/$n.bundle -into $n || exit; done"
+            try setup.succeed(install)
+            let before = try setup.succeed("grep -v ^join node?/vikdb.conf").output
+            try setup.succeed("vikdb setup move prod node2 127.0.0.12 && ! grep -q new-addresses prod/node1.bundle")
+            try setup.succeed("vikdb setup move prod node3 127.0.0.13 && \(install)")
+            let steps = try setup.succeed("vikdb setup move prod node2 127.0.0.2").output
+            #expect(steps.contains("Called off") && steps.contains("node1.bundle"), "\(steps)")
+            try setup.succeed("vikdb setup move prod node3 127.0.0.3 && \(install)")
+            #expect(try setup.succeed("grep -v ^join node?/vikdb.conf").output == before)
+        }
+
+        @Test func nodeThatIsMovedToAPortInUseWaitsForTheCorrection() throws {
+            try setup.administer("add node3 127.0.0.3:\(setup.apiPort)")
+            try poll(for: "the warning") { setup.nodes["node3"]?.errors.contains("is in use") == true ? () : nil }
+            _ = try poll(for: "the correction") {
+                try? setup.administer("add node3 127.0.0.3:\(setup.replicationPort)")
+            }
+            try setup.finish()
+        }
+
         @Test(arguments: ["node3 127.0.0.2", "node9 127.0.0.9"]) func impossibleMoveChangesNothing(words: String) throws
         {
             let before = try setup.fingerprint(of: "prod")

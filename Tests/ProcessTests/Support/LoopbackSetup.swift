@@ -6,7 +6,7 @@ final class LoopbackSetup {
     let shell = CommandShell()
     let apiPort = Ports.take()
     let replicationPort = Ports.take()
-    private var nodes: [String: ChildProcess] = [:]
+    private(set) var nodes: [String: ChildProcess] = [:]
 
     init(hosts: String = "127.0.0.1 127.0.0.2 127.0.0.3") throws {
         try succeed("vikdb setup create prod \(hosts) -api-port \(apiPort) -replication-port \(replicationPort)")

@@ -19,13 +19,13 @@ extension ProcessTests {
                 """)
         }
 
-        @Test(arguments: ["5.10.1", "6.1.3"]) func oldSwiftIsRejectedInOneLine(version: String) throws {
+        @Test(arguments: ["5.10.1", "6.2.4"]) func oldSwiftIsRejectedInOneLine(version: String) throws {
             let run = try checkPrerequisites(swift: version, programs: "clang curl git")
             #expect(run.exit == .code(1))
-            #expect(run.errors.wholeMatch(of: /This is Swift .*needs Swift 6.2 or later.*\n/) != nil, "\(run.errors)")
+            #expect(run.errors.wholeMatch(of: /This is Swift .*needs Swift 6.3 or later.*\n/) != nil, "\(run.errors)")
         }
 
-        @Test(arguments: ["6.2", "6.10-dev", "7.0"])
+        @Test(arguments: ["6.3", "6.10-dev", "7.0"])
         func missingOptionalPackagesDoNotStopTheTests(version: String) throws {
             let run = try checkPrerequisites(swift: version, programs: "clang curl git")
             #expect(run.exit == .code(0))

@@ -59,7 +59,15 @@ extension Simulation {
             let key = ChunkKey(transfer: chunk.transfer, sequence: chunk.sequence)
             if !chunksSent.insert(key).inserted { coverage[.snapshotsResumed] += 1 }
         }
-        let arrival = max(now + draw(hostility.delay), link.lastArrival + 1)
+        var arrival = max(now + draw(hostility.delay), link.lastArrival + 1)
+        if network.sendersWithSmallMTU.contains(process.node.position), message.frameBytes > SimulatedNetwork.mtu {
+            arrival += 1_200_000
+            at(process, after: 1_100_000) { [unowned self] in
+                guard process.snapshotLinks[position]?.number == link.number else { return }
+                arrive(.peer(.appendsTimedOut(receiver.member)), at: process)
+                cutSnapshotLink(of: process, to: receiver)
+            }
+        }
         process.snapshotLinks[position]!.lastArrival = arrival
         let member = process.node.member
         let store = process.node.store

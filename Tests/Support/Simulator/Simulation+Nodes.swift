@@ -209,6 +209,10 @@ extension Simulation {
             } else {
                 fail("\(process.node.nodeName) stopped: \(failure)")
             }
+        } else if process.shell.isPaused, !hasPlantedFault {
+            // The error has passed, so the operator's restart cures it.
+            if !process.node.expectsFailure { fail("\(process.node.nodeName) has stopped applying") }
+            if chance(2) || !isFaulty { exitAfterDiskError(process) }
         } else if process.shell.isClosed {
             coverage[.cleanStops] += 1
             end(process, keep: .all, restartAfter: draw(10_000...500_000))

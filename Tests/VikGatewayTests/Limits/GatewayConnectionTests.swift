@@ -174,6 +174,25 @@ import VikWire
     }
 
     /// Fifty pipelined requests are served one at a time, and other clients get their turns in between.
+    @Test func smallRequestsAndOtherClientsPassLargeBodies() throws {
+        try EmbeddedGateway.run { gateway in
+            let flood = try (0..<8).map { _ in try gateway.client() }
+            let other = try gateway.client(from: "127.0.0.2")
+            let small = try gateway.client()
+            func put(bytes: Int) -> String {
+                "PUT /raw/key HTTP/1.1\r\nHost:x\r\nContent-Length: \(bytes)\r\n\r\n"
+                    + String(repeating: "v", count: bytes)
+            }
+            for client in flood { client.send(put(bytes: 150_000)) }
+            other.send(put(bytes: 2_000))
+            small.send(put(bytes: 10))
+            let versions = try ([small, other] + flood).map { client in
+                try #require(client.response()?.text.split { !$0.isNumber }.last.flatMap { Int($0) })
+            }
+            #expect(versions[0] < versions[5] && versions[1] < versions[6], "\(versions)")
+        }
+    }
+
     @Test func pipelinedRequestsDoNotStarveOtherClients() throws {
         try EmbeddedGateway.run { gateway in
             let many = try gateway.client()

@@ -15,10 +15,13 @@ import VikTestSupport
     }
 
     /// Returns nil if the watch is rejected.
-    private static func watch(_ node: WatchedNode, from source: String = "127.0.0.1") throws -> TestClient? {
+    private static func watch(_ node: WatchedNode, from source: String = "127.0.0.1", keys: Int = 0) throws
+        -> TestClient?
+    {
         let client = try #require(
             TestClient(host: "127.0.0.1", port: node.port, timeout: Int(hangTimeout), source: source))
-        client.send("GET /kv/watch?progress=1 HTTP/1.0\r\n\r\n")
+        let filter = (0..<keys).map { "&key=k\($0)" }.joined()
+        client.send("GET /kv/watch?progress=1\(filter) HTTP/1.0\r\n\r\n")
         let status = try #require(client.line())
         if status.contains(" 200 ") { return client }
         #expect(status.contains(" 429 "), "\(status)")
@@ -31,6 +34,14 @@ import VikTestSupport
             #expect(watchers.count == 6)
             watchers.removeLast()
             watchers.append(try poll(for: "the place of a closed watch") { try Self.watch(node) })
+        }
+    }
+
+    @Test func largeFilterTakesSeveralPlaces() throws {
+        try Self.withLimitOfSixWatchers(threads: 1) { node in
+            let large = try (0..<2).compactMap { _ in try Self.watch(node, keys: 200) }
+            let small = try (0..<3).compactMap { _ in try Self.watch(node, keys: 10) }
+            #expect(large.count == 1 && small.count == 2)
         }
     }
 

@@ -67,7 +67,8 @@ struct EngineTests {
             Entry(index: 1, term: 1, kind: .command, payload: Command.put(key: [1], value: [1])),
             Entry(index: 2, term: 1, kind: .command, payload: broken),
         ]
-        #expect(throws: StorageError.self) { _ = try engine.apply(entries) }
+        #expect(try engine.apply(entries).count == 1)
+        #expect(throws: StorageError.self) { _ = try engine.apply([entries[1]]) }
         #expect(engine.appliedIndex == 1)
         let value = try engine.view().execute(.get(key: [1]))
         #expect(value == .value(StoredValue(bytes: [1], version: 1)))

@@ -241,7 +241,7 @@ final class HTTPConnection: ChannelDuplexHandler {
         switch action {
         case .none: break
         case .sendContinue: write(ByteBuffer(staticString: "HTTP/1.1 100 Continue\r\n\r\n"))
-        case .serve: serve()
+        case .serve: serveInTurn()
         case .askForPart:
             guard let slot, let source = current.source else { return close() }
             switch source {
@@ -439,10 +439,23 @@ final class HTTPConnection: ChannelDuplexHandler {
         answer(.tooManyBodies)
     }
 
+    private func serveInTurn() {
+        guard let slot else { return close() }
+        current.timer?.start = MonotonicClock.now
+        let bytes: Int = current.body?.readableBytes ?? 0
+        guard bytes >= TurnScheduler.largeBodyBytes, !loop.turns.admitsBody(bytes: bytes) else { return serve() }
+        current.awaitsParsing = true
+        loop.turns.awaitTurn(forBody: bytes, of: loop.source(of: slot)) { [self] in
+            // It may have been answered or closed meanwhile.
+            guard current.awaitsParsing, self.slot != nil else { return }
+            current.awaitsParsing = false
+            serve()
+            resume()
+        }
+    }
+
     /// Responds to a complete request, or hands it to the node.
     private func serve() {
-        guard slot != nil else { return close() }
-        current.timer?.start = MonotonicClock.now
         if current.dialect.needsCleanup { presence.noteLockRequest(at: loop.eventLoop.now) }
         do throws(HTTPFailure) {
             if current.request?.isForLeader == true, hasLeftBeforeStart { throw .givenUp }

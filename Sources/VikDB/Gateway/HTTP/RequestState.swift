@@ -26,6 +26,8 @@ struct RequestState {
     var isCheckingToken: Bool = false
     /// The body so far, counted by ``GatewayLoop/collect(_:slot:)`` once it is large.
     var body: ByteBuffer?
+    /// Whether the body is complete, and waits for its turn to be parsed.
+    var awaitsParsing: Bool = false
     var pieces = BodyPieces()
     /// Nil without `-slow-request`.
     var timer: RequestTimer?

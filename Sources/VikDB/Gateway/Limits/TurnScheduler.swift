@@ -1,4 +1,5 @@
 import NIOCore
+import VikNetwork
 import VikService
 
 /// Divides an event loop's time, so that neither large responses nor pipelining clients keep it from its sockets. What
@@ -12,11 +13,21 @@ final class TurnScheduler {
     /// milliseconds, and more may arrive before it is done.
     private static let maxBusyTime: TimeAmount = .milliseconds(5)
 
+    /// Bodies of this size are parsed in turns, so that smaller requests pass them.
+    static let largeBodyBytes: Int = 1 << 10
+    /// A few milliseconds of parsing.
+    private static let maxParsedBytes: Int = 256 << 10
+
     private let eventLoop: any EventLoop
     private let service: any KeyValueService
     /// Each resumes a connection with pipelined requests.
     private var turns: CircularBuffer<() -> Void> = []
     private var deferred: [() -> Void] = []
+    /// The large bodies that wait, by client, and the order in which those clients take turns.
+    private var bodies: [SourceAddress: CircularBuffer<(bytes: Int, parse: () -> Void)>] = [:]
+    private var senders: CircularBuffer<SourceAddress> = []
+    /// Since the last round.
+    private var parsedBytes: Int = 0
     private var isRoundDue: Bool = false
     /// Spent since the last round.
     private var busyTime: TimeAmount = .zero
@@ -53,6 +64,30 @@ final class TurnScheduler {
         scheduleRound()
     }
 
+    /// Whether a large body may be parsed at once. Otherwise it must await its turn.
+    func admitsBody(bytes: Int) -> Bool {
+        guard senders.isEmpty, parsedBytes < Self.maxParsedBytes else { return false }
+        parsedBytes += bytes
+        return true
+    }
+
+    func awaitTurn(forBody bytes: Int, of source: SourceAddress, _ parse: @escaping () -> Void) {
+        if bodies[source] == nil { senders.append(source) }
+        bodies[source, default: []].append((bytes, parse))
+        scheduleRound()
+    }
+
+    private func parseBodies() {
+        parsedBytes = 0
+        while parsedBytes < Self.maxParsedBytes, let source = senders.popFirst(),
+            let body = bodies[source]?.removeFirst()
+        {
+            if bodies[source]?.isEmpty == true { bodies[source] = nil } else { senders.append(source) }
+            parsedBytes += body.bytes
+            body.parse()
+        }
+    }
+
     private func scheduleRound() {
         guard !isRoundDue else { return }
         isRoundDue = true
@@ -68,8 +103,9 @@ final class TurnScheduler {
             turn()
             if eventLoop.now - start >= Self.maxBusyTime { break }
         }
+        parseBodies()
         service.flush()
         isRoundDue = false
-        if !turns.isEmpty || !deferred.isEmpty { scheduleRound() }
+        if !turns.isEmpty || !deferred.isEmpty || !senders.isEmpty { scheduleRound() }
     }
 }

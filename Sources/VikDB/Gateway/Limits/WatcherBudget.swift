@@ -6,6 +6,8 @@ import VikNetwork
 /// When all places are taken, a new watcher evicts the oldest one of the client that has the most, unless that is its
 /// own client (``Quota``).
 final class WatcherBudget: Sendable {
+    private static let bytesPerPlace: Int = 16 << 10
+
     let maxWatchers: Int
     private let quota: Mutex<Quota<Seat>>
 
@@ -15,9 +17,10 @@ final class WatcherBudget: Sendable {
         quota = Mutex(Quota(limit: maxWatchers))
     }
 
-    /// Takes a place until ``release(_:)``. Returns false if none is available.
-    func take(_ seat: Seat) -> Bool {
-        guard let displaced = quota.withLock({ $0.take(1, for: seat, of: seat.source) }) else { return false }
+    /// Takes a place until ``release(_:)``, or several for a large filter. Returns false if they are not available.
+    func take(_ seat: Seat, filterBytes: Int = 0) -> Bool {
+        let places: Int = min(1 + filterBytes / Self.bytesPerPlace, maxWatchers)
+        guard let displaced = quota.withLock({ $0.take(places, for: seat, of: seat.source) }) else { return false }
         for other in displaced { other.evict(other) }
         return true
     }

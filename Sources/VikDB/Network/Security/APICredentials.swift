@@ -19,7 +19,7 @@ package struct APICredentials: Sendable {
     package init(
         certificate: [UInt8], key: [UInt8], clientAuthority: [UInt8]? = nil
     ) throws(CredentialsError) {
-        let own = try CertifiedKey(certificate: certificate, key: key)
+        let own = try CertifiedKey.tried(certificate: certificate, key: key)
         var tls = TLSConfiguration.makeServerConfiguration(
             certificateChain: try own.sources, privateKey: .privateKey(own.key))
         tls.minimumTLSVersion = .tlsv12

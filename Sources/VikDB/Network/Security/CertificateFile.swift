@@ -65,6 +65,7 @@ package enum CredentialsError: Error, CustomStringConvertible {
     case encryptedKey
     /// The key belongs to a different certificate.
     case otherKey
+    case unusableKey
     case noAuthority
     case damagedAuthority
     /// The file contains a certificate that is not a CA.
@@ -79,7 +80,7 @@ package enum CredentialsError: Error, CustomStringConvertible {
     package var file: FileKind {
         switch self {
         case .noCertificate, .damagedCertificate, .notFirst: .certificate
-        case .noKey, .damagedKey, .encryptedKey, .otherKey: .key
+        case .noKey, .damagedKey, .encryptedKey, .otherKey, .unusableKey: .key
         case .noAuthority, .damagedAuthority, .notAnAuthority: .authorities
         }
     }
@@ -93,6 +94,8 @@ package enum CredentialsError: Error, CustomStringConvertible {
         case .damagedKey: "it holds a private key that is damaged, cut off, or of an unknown kind"
         case .encryptedKey: "its private key is encrypted; openssl pkey -in FILE -out NEW-FILE decrypts it"
         case .otherKey: "it holds the key of another certificate"
+        case .unusableKey:
+            "a TLS handshake fails with its key; use P-256, P-384, P-521, Ed25519, or RSA of at least 2,048 bits"
         case .notAnAuthority:
             "it holds a certificate that may not sign others, expected only CA certificates"
         }
@@ -130,6 +133,20 @@ package struct CertifiedKey {
         self.key = key
     }
 
+    /// Like the initializer, for a node. Its old connections would hide for days that no new one can be made.
+    static func tried(certificate: [UInt8], key: [UInt8]) throws(CredentialsError) -> CertifiedKey {
+        let own = try CertifiedKey(certificate: certificate, key: key)
+        _ = try own.sources
+        guard TrialHandshake.succeeds(own) else { throw .unusableKey }
+        return own
+    }
+
+    /// BoringSSL signs with Ed25519 and P-521 keys, but by default does not verify such signatures.
+    package static let signatureAlgorithms: [SignatureAlgorithm] = [
+        .ecdsaSecp256R1Sha256, .ecdsaSecp384R1Sha384, .ecdsaSecp521R1Sha512, .ed25519, .rsaPssRsaeSha256,
+        .rsaPssRsaeSha384, .rsaPssRsaeSha512, .rsaPkcs1Sha256, .rsaPkcs1Sha384, .rsaPkcs1Sha512,
+    ]
+
     /// The chain in the form that NIOSSL expects.
     package var sources: [NIOSSLCertificateSource] {
         get throws(CredentialsError) {
@@ -139,6 +156,8 @@ package struct CertifiedKey {
 
     /// - Throws: `.otherKey` if the TLS library rejects the key pair despite the earlier check.
     package static func context(_ configuration: TLSConfiguration) throws(CredentialsError) -> NIOSSLContext {
+        var configuration: TLSConfiguration = configuration
+        configuration.verifySignatureAlgorithms = signatureAlgorithms
         guard let context = try? NIOSSLContext(configuration: configuration) else { throw .otherKey }
         return context
     }

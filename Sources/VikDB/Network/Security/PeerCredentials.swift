@@ -41,7 +41,7 @@ package struct PeerCredentials: Sendable {
         certificate: [UInt8], key: [UInt8], authorities: [UInt8]?, secrets: [ClusterSecret]
     ) throws(CredentialsError) {
         precondition(authorities != nil || !secrets.isEmpty)
-        let own = try CertifiedKey(certificate: certificate, key: key)
+        let own = try CertifiedKey.tried(certificate: certificate, key: key)
         var trusted: TrustedAuthorities?
         if let authorities { trusted = try CertificateFile.authorities(authorities) }
         try self.init(

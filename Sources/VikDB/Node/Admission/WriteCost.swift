@@ -36,6 +36,8 @@ struct WriteCost {
     private(set) var deadlines = 0
     private var rangeDeletes: Int = 0
     private(set) var `class`: Class
+    /// Whether its prefetch has failed. Applying it would fail too.
+    private(set) var isUnreadable: Bool = false
     /// Whether it touches keys, so that their expiry must not overtake it.
     private(set) var touchesKeys = false
     /// Whether it may read or rewrite so much that ``KeyPrefetch`` must go first.
@@ -118,6 +120,7 @@ struct WriteCost {
         cost.amount = max(amount, work.bytes + work.keys * Self.perOperation)
         cost.readBytes = work.readBytes
         cost.needsPrefetch = false
+        cost.isUnreadable = work.isUnreadable
         cost.classify()
         return cost
     }

@@ -27,13 +27,16 @@ struct BackgroundWork {
         }
         if job.reclaims { reclaimAt = now + options.reclaimInterval }
         isBusy = true
-        lanes.run(.background) { () throws(StorageError) in
+        lanes.run(.background) { [lanes] () throws(StorageError) in
             do throws(StorageError) {
                 let isDone = try job.runIfThereIsRoom()
                 guard isDone else { return .job(.backgroundDone(.postponed)) }
                 return .job(.backgroundDone(job.writesFiles ? .done : .removed))
             } catch .full(let path) {
                 return .job(.backgroundDone(.rejected(path: path)))
+            } catch  where lanes.engine.isOfLiveTable(error) {
+                lanes.post(.job(.readFailed(error)))
+                return .job(.backgroundDone(.abandoned))
             }
         }
     }
@@ -41,7 +44,7 @@ struct BackgroundWork {
     mutating func ended(_ outcome: BackgroundOutcome, options: NodeOptions, now: NodeInstant) {
         isBusy = false
         switch outcome {
-        case .done, .removed: break
+        case .done, .removed, .abandoned: break
         case .postponed, .rejected: retryAt = now + options.housekeepingInterval
         }
     }

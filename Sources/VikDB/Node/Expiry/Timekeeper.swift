@@ -152,6 +152,14 @@ package struct Timekeeper {
         return true
     }
 
+    /// The scan could not read a table, and is repeated after a while.
+    mutating func failScan(in term: Term) {
+        guard term == self.term else { return }
+        isScanning = false
+        scan = nil
+        scanAt = served + Self.retryTime
+    }
+
     /// Records that a clock entry was proposed at `index`.
     mutating func proposed(at index: LogIndex, expires: Bool) {
         proposedAt = served

@@ -52,7 +52,11 @@ struct AddressBook {
     /// Call once per tick.
     mutating func follow(_ core: RaftCore) {
         if !callers.isEmpty { callers = callers.filter { nextAddress(of: $0.key, core) == $0.value } }
-        guard !changes.areMade, let committed = core.committedConfiguration else { return }
+        guard !changes.areMade else { return }
+        if core.storeState != .entries, reply != nil || identity.joined != nil {
+            changes.forget(keeping: identity.member.address)
+        }
+        guard let committed = core.committedConfiguration else { return }
         changes.noteCommitted(committed.configuration.members.map(\.address), at: committed.index)
         if let reply { changes.noteCommitted(reply.places.map(\.address), at: reply.configurationIndex) }
     }

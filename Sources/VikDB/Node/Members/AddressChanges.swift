@@ -36,6 +36,11 @@ package struct AddressChanges: Equatable, Sendable {
         for (old, changed) in new where madeAt[old] == nil && known.contains(changed.canonical) { madeAt[old] = index }
     }
 
+    /// Takes the changes of other members as made. A lost disk has taken the record of them with it.
+    mutating func forget(keeping own: HostPort?) {
+        for (old, changed) in new where madeAt[old] == nil && changed.canonical != own?.canonical { madeAt[old] = 0 }
+    }
+
     /// The changes that are made, as the text of a ``UsedAddressesFile``.
     package var record: String {
         madeAt.map { "\(line(for: $0.key))\($0.value)\n" }.sorted().joined()

@@ -16,6 +16,8 @@ struct ClusterDiscovery {
     /// When this node asks the members for their addresses, unless it can reach a leader by then.
     private var nextQuestion: NodeInstant
     private var lastQuestion: NodeInstant?
+    /// Whether a handshake was rejected since. A leader is no proof then, because old copies may have elected it.
+    private var isInDoubt: Bool = false
     private let identity: NodeIdentity
     private let options: NodeOptions
     private let events: NodeEvents
@@ -96,14 +98,18 @@ struct ClusterDiscovery {
     }
 
     /// - Returns: the members that the transport must dial from now on; nil if they are unchanged.
-    mutating func takeChangedPeers(_ core: RaftCore) -> [Member]? {
+    mutating func takeChangedPeers(_ core: inout RaftCore) -> [Member]? {
         dialList.provisional.keep { core.mayBeNew($0) }
         addresses.follow(core)
         let fetched: AddressReply? = addresses.fetched(core)
         for place in fetched?.places ?? [] { dialList.provisional.move(place.member, to: place.address) }
         // The transport has known the first peers since the start.
         guard Self.logNamesMembers(core) || !dialList.provisional.members.isEmpty || fetched != nil else { return nil }
+        let before: [Member] = dialList.current ?? []
         guard let changed = dialList.update(known: knownPeers(core)) else { return nil }
+        for member in changed where before.contains(where: { $0.id == member.id && $0.address != member.address }) {
+            core.noteMove(of: member.id)
+        }
         successorCheck.notePeers(changed.filter { !isFetched($0.address, of: $0.id, core) })
         return changed
     }
@@ -124,10 +130,10 @@ struct ClusterDiscovery {
     mutating func takeQuestion(reachesLeader: Bool, now: NodeInstant) -> Bool {
         // An ordinary election is over by then.
         if reachesLeader { nextQuestion = now + options.raft.electionTimeouts.upperBound }
-        guard now >= nextQuestion, lastQuestion.map({ now - $0 >= options.housekeepingInterval }) ?? true else {
-            return false
-        }
+        let hasRested: Bool = lastQuestion.map { now - $0 >= options.housekeepingInterval } ?? true
+        guard isInDoubt || now >= nextQuestion, hasRested else { return false }
         lastQuestion = now
+        isInDoubt = false
         return true
     }
 
@@ -153,6 +159,7 @@ struct ClusterDiscovery {
 
     mutating func noteFailedDials(in report: [PeerLinks]) {
         for link in report where link.outgoing.fault != nil { successorCheck.noteFailedDial(of: link.member) }
+        if report.contains(where: { $0.outgoing.fault == .rejected }) { isInDoubt = true }
     }
 
     /// A peer has dialled this node, and was accepted.
@@ -165,7 +172,7 @@ struct ClusterDiscovery {
 
     /// A member has dialled this node from another address than its own, and was rejected.
     mutating func rejectedAddress(of hello: Hello, _ core: inout RaftCore, now: NodeInstant) {
-        nextQuestion = now
+        isInDoubt = true
         bootstrap.noteCaller(hello)
         bootstrapIfPossible(&core, now: now)
     }

@@ -5,7 +5,7 @@ import VikWire
 struct DialList {
     var provisional = ProvisionalPeers()
     /// The list that the transport was last given.
-    private var current: [Member]?
+    private(set) var current: [Member]?
 
     /// - Returns: the list to give to the transport; nil if it is unchanged.
     mutating func update(known: [Member]) -> [Member]? {

@@ -64,7 +64,7 @@ struct LabelLookups {
     }
 
     /// What was known to be committed when the node started.
-    let replayEnd: LogIndex
+    private(set) var replayEnd: LogIndex
     /// By the member that has asked.
     private var lookups: [MemberID: Lookup] = [:]
     /// One job for each, so that none pile up behind a lane that hangs.
@@ -76,6 +76,9 @@ struct LabelLookups {
     }
 
     var isEmpty: Bool { lookups.isEmpty }
+
+    /// The node can apply no further.
+    mutating func endReplay(at index: LogIndex) { replayEnd = min(replayEnd, index) }
 
     mutating func add(_ request: LabelRequest, for member: MemberID, now: NodeInstant) {
         if lookups[member]?.request != request { lookups[member] = Lookup(request: request, since: now) }

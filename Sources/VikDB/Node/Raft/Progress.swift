@@ -262,6 +262,9 @@ struct Progress {
         heardAt = tick
     }
 
+    /// What arrived from its old address says nothing about the new one.
+    mutating func moved() { wasHeard = false }
+
     /// The connection broke: what was in flight may be lost.
     mutating func disconnected() {
         switch mode {

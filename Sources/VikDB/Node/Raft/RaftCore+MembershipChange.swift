@@ -193,10 +193,16 @@ extension RaftCore {
         }
     }
 
+    /// The member counts for no further change until it has responded from its new address.
+    mutating func noteMove(of member: MemberID) {
+        guard let position = leadership?.position(of: member) else { return }
+        leadership?.peers[position].moved()
+    }
+
     /// Whether a member is responsive and able to vote, which requires a durable copy of the entry that records its
     /// store.
     private func isFit(_ peer: Progress) -> Bool {
-        recognizes(peer.member) && isResponsive(peer) && peer.match >= membership.latestIndex
+        recognizes(peer.member) && peer.wasHeard && isResponsive(peer) && peer.match >= membership.latestIndex
     }
 
     /// A learner that could vote; nil if it does not respond, or has no copy of the log yet.

@@ -78,7 +78,7 @@ extension RaftCore {
         missAppends(to: member)
     }
 
-    /// The connection that carries entries to `member` was closed because its data was not acknowledged.
+    /// The connection that carries entries or a snapshot to `member` was closed because its data was not acknowledged.
     package mutating func appendsTimedOut(to member: MemberID) {
         guard let position = leadership?.position(of: member), let peer = leadership?.peers[position] else { return }
         // A member that is down, or has every entry, says nothing about the path's ability to carry entries.

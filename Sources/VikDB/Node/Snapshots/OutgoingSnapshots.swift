@@ -122,12 +122,16 @@ struct OutgoingSnapshots {
         let producer = sender.producer
         let member = sender.member
         let transfer = sender.offer.transfer
-        lanes.run(.fetch) { () throws(StorageError) in
+        lanes.runRead(.fetch) { () throws(StorageError) in
             .job(.snapshotProgress(member, transfer: transfer, .read(try producer.read())))
+        } onError: { _ in
+            .job(.snapshotProgress(member, transfer: transfer, .unreadable))
         }
     }
 
-    func progressed(for member: MemberID, _ transfer: UInt64, _ progress: SendingProgress, now: NodeInstant) {
+    mutating func progressed(
+        for member: MemberID, _ transfer: UInt64, _ progress: SendingProgress, core: inout RaftCore, now: NodeInstant
+    ) {
         guard let sender = senders[member], sender.offer.transfer == transfer else { return }
         switch progress {
         case .read(let product):
@@ -137,6 +141,9 @@ struct OutgoingSnapshots {
                 .job(.snapshotProgress(member, transfer: transfer, .compressed(producer.compress(chunk))))
             }
         case .compressed(let chunk): sender.add(chunk, now)
+        case .unreadable:
+            stop(to: member)
+            core.snapshotEnded(for: member, installed: nil)
         }
     }
 

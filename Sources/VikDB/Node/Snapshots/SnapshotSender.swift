@@ -187,6 +187,8 @@ final class SnapshotSender {
 /// What a job has done for a snapshot that is being sent.
 package enum SendingProgress: Sendable {
     case read(SnapshotProducer.Product)
+    /// A table could not be read.
+    case unreadable
     case compressed(SnapshotChunk)
 }
 

@@ -53,6 +53,10 @@ final class NodeEvents {
         logger.notice("recording names and addresses of members", metadata: ["members": "\(list)"])
     }
 
+    func cannotApply(_ notice: String) {
+        logger.error("this node keeps its vote, but \(notice)")
+    }
+
     func recordsNewAddresses() {
         guard !areNewAddressesNoted else { return }
         areNewAddressesNoted = true

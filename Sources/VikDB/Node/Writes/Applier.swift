@@ -29,7 +29,6 @@ struct Applier {
     ///
     /// - Returns: the run if it was applied at once. Otherwise it arrives as an input.
     mutating func begin(_ core: inout RaftCore, _ writes: inout WriteQueue, clock: () -> MonotonicInstant)
-        throws(StorageError)
         -> AppliedRun?
     {
         guard stage.applied < core.applicable, !lanes.engine.isStalled,
@@ -40,7 +39,8 @@ struct Applier {
             from: run.lowerBound, through: run.upperBound, maxBytes: maxBytes, maxCount: options.maxApplyEntries)
         // A run is applied on the loop only if it is small and nothing else waits. The engine may still decline.
         if let cached, cached.last?.index == core.applicable, let operations = operationsIfFew(in: cached) {
-            let results = try lanes.engine.applyAtOnce(cached, operations: operations)
+            // The lane gets the same error, and handles it.
+            let results = try? lanes.engine.applyAtOnce(cached, operations: operations)
             if let results { return AppliedRun(cached, results) }
         }
         runStart = clock()
@@ -51,7 +51,14 @@ struct Applier {
                 if let cached { cached } else {
                     try log.read(from: run.lowerBound, through: run.upperBound, maxBytes: maxBytes)
                 }
-            var applied = AppliedRun(entries, try engine.apply(entries, reading: reads))
+            var applied: AppliedRun
+            do throws(StorageError) {
+                applied = AppliedRun(entries, try engine.apply(entries, reading: reads))
+            } catch {
+                // An entry that this build does not understand stops the node (invariant 14).
+                if case .incompatible = error { throw error }
+                return .job(.applyFailed(error))
+            }
             // A node that replays or catches up passes hours in a moment, and serves reads right afterwards.
             if entries.contains(where: { $0.kind == .history }) {
                 applied.recentIndex = (try? engine.recentIndex(within: recentTime)) ?? 0

@@ -81,7 +81,7 @@ struct KeyPrefetch {
     }
 
     private func read(_ entries: [Entry], maxLookups: Int, readsRanges: Bool, _ cause: PrefetchCause) {
-        lanes.run(.prefetch) { [lanes] () throws(StorageError) in
+        lanes.runRead(.prefetch) { [lanes] () throws(StorageError) in
             let view = lanes.engine.view()
             var lookups: [KeyLookup] = []
             var weight = 0
@@ -90,20 +90,28 @@ struct KeyPrefetch {
                 lookups += ofEntry
                 weight += ofEntry.reduce(0) { $0 + $1.weight }
             }
-            return try ParallelRead.run(lookups, on: lanes) { _ in .job(.entriesPrefetched(cause)) }
+            return ParallelRead.run(lookups, on: lanes) { _ in .job(.entriesPrefetched(cause)) }
+        } onError: { _ in
+            .job(.entriesPrefetched(cause))
         }
     }
 
     /// Reads the keys of a waiting write, then measures it in a trial run. Ends with
     /// ``JobResult/writePrefetched(_:_:)``.
     func begin(_ proposal: Proposal, _ ticket: PrefetchTicket) {
-        lanes.run(.prefetch) { [lanes] () throws(StorageError) in
+        lanes.runRead(.prefetch) { [lanes] () throws(StorageError) in
             let lookups = try lanes.engine.view().lookups(of: proposal)
-            return try ParallelRead.run(lookups, on: lanes) { read throws(StorageError) in
-                var work = try lanes.engine.view().trialRun(of: proposal) ?? MeasuredWork(keys: lookups.count)
+            return ParallelRead.run(lookups, on: lanes) { read in
+                guard !read.hasFailed else { return .job(.writePrefetched(ticket, .unreadable)) }
+                let trial: MeasuredWork? = lanes.attempt { () throws(StorageError) in
+                    try lanes.engine.view().trialRun(of: proposal) ?? MeasuredWork(keys: lookups.count)
+                }
+                var work: MeasuredWork = trial ?? .unreadable
                 work.readBytes += read.bytes
                 return .job(.writePrefetched(ticket, work))
             }
+        } onError: { _ in
+            .job(.writePrefetched(ticket, .unreadable))
         }
     }
 }

@@ -10,9 +10,10 @@ final class ParallelRead: Sendable {
         let count: Int
         /// What they have read from tables.
         let bytes: Int
+        var hasFailed: Bool = false
     }
 
-    typealias Completion = @Sendable (Summary) throws(StorageError) -> NodeInput
+    typealias Completion = @Sendable (Summary) -> NodeInput
 
     /// The total ``KeyLookup/weight`` after which a job ends.
     private static let weightPerJob: Int = 8
@@ -26,6 +27,7 @@ final class ParallelRead: Sendable {
     private let completion: Completion
     private let nextLookup: Atomic<Int> = Atomic(0)
     private let bytes: Atomic<Int> = Atomic(0)
+    private let hasFailed: Atomic<Bool> = Atomic(false)
     /// The number of jobs that are queued or running.
     private let jobs: Atomic<Int>
 
@@ -42,13 +44,13 @@ final class ParallelRead: Sendable {
     /// - Parameter maxBytes: no lookup begins once this much has been read.
     /// - Returns: the result of `completion` if the lookups are done. Otherwise a later job posts it.
     static func run(_ lookups: [KeyLookup], maxBytes: Int = .max, on lanes: NodeLanes, completion: @escaping Completion)
-        throws(StorageError) -> NodeInput?
+        -> NodeInput?
     {
         let spacing = max(1, lookups.count / sampleSize)
         // Other keys say nothing about a range.
         let sample = lookups.indices.filter { $0.isMultiple(of: spacing) || lookups[$0].range != nil }
-        if try lanes.engine.view().hasInMemory(sample.map { lookups[$0] }) {
-            return try completion(Summary(count: lookups.count, bytes: 0))
+        if (try? lanes.engine.view().hasInMemory(sample.map { lookups[$0] })) == true {
+            return completion(Summary(count: lookups.count, bytes: 0))
         }
         let weight = lookups.reduce(0) { $0 + min($1.weight, weightPerJob) }
         let jobs = min(maxJobs, (weight + weightPerJob - 1) / weightPerJob)
@@ -63,8 +65,8 @@ final class ParallelRead: Sendable {
 
     /// Each job reads the next few keys, and submits its successor if any are left. The last one calls `completion`.
     private func submitJob() {
-        lanes.run(.prefetch) { [self] () throws(StorageError) in
-            try readNextFew()
+        lanes.run(.prefetch) { [self] in
+            readNextFew()
             guard isDone else {
                 submitJob()
                 return nil
@@ -72,18 +74,24 @@ final class ParallelRead: Sendable {
             let isLast = jobs.subtract(1, ordering: .acquiringAndReleasing).newValue == 0
             guard isLast else { return nil }
             let count = min(nextLookup.load(ordering: .relaxed), lookups.count)
-            return try completion(Summary(count: count, bytes: bytes.load(ordering: .relaxed)))
+            return completion(
+                Summary(
+                    count: count, bytes: bytes.load(ordering: .relaxed), hasFailed: hasFailed.load(ordering: .relaxed)))
         }
     }
 
-    private func readNextFew() throws(StorageError) {
+    private func readNextFew() {
         let view = lanes.engine.view()
         var weight = 0
         while weight < Self.weightPerJob, !isDone {
             let position = nextLookup.add(1, ordering: .relaxed).oldValue
             guard position < lookups.count else { return }
-            let read = try ReadMeter.measure { () throws(StorageError) in try view.prefetch(lookups[position]) }
-            bytes.add(read, ordering: .relaxed)
+            do throws(StorageError) {
+                let read = try ReadMeter.measure { () throws(StorageError) in try view.prefetch(lookups[position]) }
+                bytes.add(read, ordering: .relaxed)
+            } catch {
+                if !hasFailed.exchange(true, ordering: .relaxed) { lanes.post(.job(.readFailed(error))) }
+            }
             weight += lookups[position].weight
         }
     }

@@ -58,8 +58,10 @@ struct RenewalPredictor {
         while jobs < Self.maxJobs, !waiting.isEmpty {
             jobs += 1
             let renewals = takeRenewalsForJob()
-            lanes.run(.fetch) { [hazards, engine = lanes.engine] () throws(StorageError) in
+            lanes.runRead(.fetch) { [hazards, engine = lanes.engine] () throws(StorageError) in
                 .job(.renewalsPredicted(try hazards.predict(renewals, from: engine.view())))
+            } onError: { _ in
+                .job(.renewalsPredicted([]))
             }
         }
     }

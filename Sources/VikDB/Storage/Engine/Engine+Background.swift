@@ -239,6 +239,11 @@ extension Engine {
         withExtendedLifetime(previous) {}
     }
 
+    /// Whether the error is one of reading a table of the current state. The node can outlive that (invariant 33).
+    package func isOfLiveTable(_ error: StorageError) -> Bool {
+        published.withLock { $0.state.version }.table(causing: error, in: storage) != nil
+    }
+
     /// Allows the effects of entries up to `index` to be dropped, because the log no longer has them. Thread-safe.
     package func forgetEffects(through index: LogIndex) {
         effectsFloor.store(index, ordering: .relaxed)

@@ -159,7 +159,9 @@ package final class Engine: Sendable {
                 results.append(try write(entry, along, &writer, &reads))
             } catch {
                 writer.failure = error
-                throw error
+                // The entries before it have results, and the next call throws.
+                if results.isEmpty { throw error }
+                break
             }
             writer.applied = FlushedPosition(index: entry.index, term: entry.term)
             // Publish the gaps first, so that no view sees a new key inside a gap.

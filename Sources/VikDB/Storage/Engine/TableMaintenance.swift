@@ -178,6 +178,12 @@ struct TableMaintenance {
             return true
         } catch {
             abandonMerge()
+            if let table = version.table(causing: error, in: storage) {
+                // A rewrite also reads tables that are not its input.
+                let input: [UInt64] = merge.plan.upper + merge.plan.lower
+                scheduler.noteFailure(in: input.contains(table) ? [table] : input, isDamage: error.isDamage)
+                scheduler.update(for: version)
+            }
             throw error
         }
     }
@@ -296,5 +302,15 @@ struct TableMaintenance {
             VersionEdit(
                 flushed: position, installed: position.index, nextFileNumber: storage.nextNumber,
                 added: [VersionEdit.AddedTable(level: 0, table: table)]))
+    }
+}
+
+extension Version {
+    /// The live table that is damaged or unreadable, according to `error`.
+    func table(causing error: StorageError, in storage: TableStorage) -> UInt64? {
+        switch error {
+        case .corrupt, .io: metadata.levels.joined().first { storage.path($0.number) == error.path }?.number
+        default: nil
+        }
     }
 }

@@ -26,6 +26,14 @@ package struct MeasuredWork: Sendable {
     package var bytes: Int = 0
     /// What was read from tables for it.
     package var readBytes: Int = 0
+    package private(set) var isUnreadable: Bool = false
+
+    /// For a write whose keys could not be read.
+    package static var unreadable: MeasuredWork {
+        var work = MeasuredWork()
+        work.isUnreadable = true
+        return work
+    }
 
     package init(keys: Int = 0, bytes: Int = 0, readBytes: Int = 0) {
         self.keys = keys

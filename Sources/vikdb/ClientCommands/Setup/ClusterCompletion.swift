@@ -133,6 +133,7 @@ struct ClusterCompletion {
         if inventory.isSecured, !tokens.isEmpty { return try await checkAccess(db) }
         try update { $0.isSecured = false }
         let admin = try await createAdminToken(db)
+        let done: String = tokens.contains(admin) ? "Found the admin token" : "Created the admin token"
         // The cluster was restored, or founded by an earlier release.
         let isOpen: Bool = try await db.tokenMode() != .enforce
         if isOpen { try await db.setTokenMode(.enforce) }
@@ -145,7 +146,7 @@ struct ClusterCompletion {
         }
         let hasKeys = try await db.scan().keysOnly().pageSize(1).contains { _ in true }
         try update { $0.isSecured = true }
-        var line: String = isOpen ? "Created the admin token, and enforced access tokens." : "Created the admin token."
+        var line: String = done + (isOpen ? ", and enforced access tokens." : ".")
         if hasKeys {
             line +=
                 " The cluster has keys already. Check that they are yours, since any client can write to an open cluster."

@@ -1,5 +1,6 @@
 import ArgumentParser
 import Glibc
+import VikNetwork
 import VikWire
 
 /// The names and addresses of one machine, separated by commas.
@@ -23,6 +24,18 @@ enum HostList {
             }
         }
         return hosts
+    }
+
+    /// Like ``parse(_:)``, for a new certificate.
+    static func parseNew(_ text: String) throws -> [String] {
+        let hosts: [String] = try parse(text)
+        try requireMatchable(hosts)
+        return hosts
+    }
+
+    static func requireMatchable(_ hosts: some Sequence<String>) throws {
+        guard let name = hosts.first(where: { !isAddress($0) && !TrialHandshake.canMatch($0) }) else { return }
+        throw ValidationError("no client could match a certificate for '\(name)'; use only letters, digits, - and .")
     }
 
     /// Whether a certificate can be issued for this name or address.

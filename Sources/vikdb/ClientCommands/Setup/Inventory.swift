@@ -147,6 +147,14 @@ package struct Inventory: Codable, Equatable, Sendable {
         }
     }
 
+    /// The nodes that must be told of the moves. That is all of them if no majority is left to record the moves.
+    var toldOfMoves: [Node] {
+        let moving: [Node] = members.filter { $0.formerAddress != nil }
+        return 2 * moving.count < members.count ? moving : members
+    }
+
+    func moves(for node: Node) -> [NodeBundle.Move] { toldOfMoves.contains { $0.name == node.name } ? moves : [] }
+
     /// What is wrong with an inventory that was edited by hand; nil if nothing is.
     var problem: String? {
         guard Set(nodes.map(\.name)).count == nodes.count else { return "two nodes have the same name" }

@@ -238,17 +238,29 @@ struct NodeInstallation {
 
 /// The lines of an installed node's settings that `vikdb setup move` changes.
 struct MovedSettings {
-    /// By the name of the setting.
+    private static let movesName: String = "new-addresses"
+
+    /// By the name of the setting. An empty line removes it.
     private var lines: [String: String] = [:]
+
+    /// Whether a move has been recorded or called off, and nothing else changes.
+    var onlyEndsMoves: Bool { lines == [Self.movesName: ""] }
 
     /// Nil if nothing changes.
     init?(for bundle: NodeBundle, changing settings: SettingsFile) {
-        if let line = bundle.movesLine, line != "new-addresses = \(settings["new-addresses"] ?? "")" {
-            lines["new-addresses"] = line
+        let installed: String? = settings[Self.movesName]
+        if bundle.movesLine != installed.map({ "\(Self.movesName) = \($0)" }) {
+            lines[Self.movesName] = bundle.movesLine ?? ""
         }
-        let old: HostPort? = bundle.moves.first { $0.new == bundle.address }?.old
+        let recorded: HostPort = bundle.moves.first { $0.new == bundle.address }?.old ?? bundle.address
+        // An earlier bundle may have moved the settings to a host that is no longer wanted.
+        let planned: [String] = (installed ?? "").split(separator: ",").compactMap { entry in
+            let ends: [HostPort] = entry.split(separator: "=").compactMap { try? HostPort.parse(String($0)) }
+            return ends.first == recorded ? ends.last?.host : nil
+        }
         for name in ["addr", "advertise-addr", "admin-addr", "advertise-replication"] {
-            guard let address = try? HostPort.parse(settings[name] ?? ""), address.host == old?.host,
+            guard let address = try? HostPort.parse(settings[name] ?? ""),
+                address.host == recorded.host || planned.contains(address.host),
                 let moved = try? HostPort(host: bundle.address.host, port: address.port), moved != address
             else { continue }
             lines[name] = "\(name) = \(moved)"
@@ -259,8 +271,10 @@ struct MovedSettings {
     func applied(to file: [UInt8]) -> [UInt8] {
         var missing: [String: String] = lines
         let text = String(decoding: SavedText.plain(file), as: UTF8.self)
-        var result: [String] = text.split(omittingEmptySubsequences: false, whereSeparator: \.isNewline).map { old in
-            missing.removeValue(forKey: (try? SettingsText.setting(old))?.name ?? "") ?? String(old)
+        var result: [String] = []
+        for old in text.split(omittingEmptySubsequences: false, whereSeparator: \.isNewline) {
+            let new: String? = missing.removeValue(forKey: (try? SettingsText.setting(old))?.name ?? "")
+            if new != "" { result.append(new ?? String(old)) }
         }
         if result.last == "" { result.removeLast() }
         return Array((result + missing.values.sorted()).map { $0 + "\n" }.joined().utf8)

@@ -47,7 +47,7 @@ struct SetupCreateCommand: Subcommand {
     @Argument(
         help: ArgumentHelp(
             "Each machine's name or address. Further names for its certificate may follow after commas.",
-            valueName: "host,…"), transform: HostList.parse)
+            valueName: "host,…"), transform: HostList.parseNew)
     var machines: [[String]]
 
     @Option(number: "api-port", in: 1...65_535, valueName: "port", help: "Port of the HTTP API.")
@@ -126,7 +126,7 @@ struct SetupAddCommand: Subcommand {
     @OptionGroup var validity: ValidityFlags
 
     func validate() throws {
-        _ = try HostList.parse(machine)
+        _ = try HostList.parseNew(machine)
     }
 
     func execute() -> Int32 {
@@ -213,7 +213,7 @@ struct SetupMoveCommand: Subcommand {
     @OptionGroup var validity: ValidityFlags
 
     func validate() throws {
-        _ = try HostList.parse(machine)
+        _ = try HostList.parseNew(machine)
     }
 
     func execute() -> Int32 {
@@ -225,11 +225,15 @@ struct SetupMoveCommand: Subcommand {
                     "the cluster has not run yet: run vikdb setup finish \(directory.name.shellQuoted), or create it anew"
                 )
             }
+            let wasMoving: Bool = inventory.members.contains { $0.name == nodeName && $0.formerAddress != nil }
+            let told: [String] = wasMoving ? inventory.toldOfMoves.map(\.name) : []
             let node: Inventory.Node = try inventory.move(nodeName, to: try! HostList.parse(machine))
             try directory.writeBundles(for: [node], of: inventory, validDays: validity.days)
             try directory.updateBundles(for: inventory)
             try directory.save(inventory)
-            print(SetupInstructions(directory: directory, inventory: inventory).steps(afterMoving: node))
+            let instructions = SetupInstructions(directory: directory, inventory: inventory)
+            print(
+                instructions.steps(afterMoving: node, correcting: inventory.members.filter { told.contains($0.name) }))
         }
     }
 }

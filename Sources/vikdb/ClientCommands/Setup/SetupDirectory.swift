@@ -134,7 +134,7 @@ final class SetupDirectory {
                 certificate: CertificateList(pem: files.certificate)!, key: files.key,
                 authority: CertificateList(pem: authority.files.certificate)!, clusterSecret: secret,
                 rootToken: Array((rootToken ?? "").utf8))
-            bundle.moves = inventory.moves
+            bundle.moves = inventory.moves(for: node)
             try SetupFiles.write(bundle.text, to: bundlePath(of: node))
         }
         return authority.end(afterDays: validDays)
@@ -150,7 +150,7 @@ final class SetupDirectory {
             let (start, peers) = try Self.firstStart(of: node, in: inventory)
             bundle.start = start
             bundle.peers = peers
-            bundle.moves = inventory.moves
+            bundle.moves = inventory.moves(for: node)
             bundle.isSecured = inventory.isSecured
             if bundle.text != file { try SetupFiles.write(bundle.text, to: bundlePath(of: node)) }
         }

@@ -56,6 +56,9 @@ struct SetupInstallCommand: Subcommand {
             try installation.perform()
             if installation.movedSettings == nil {
                 report(installation.kind, of: bundle, in: layout)
+            } else if installation.movedSettings?.onlyEndsMoves == true {
+                report(installation.kind, of: bundle, in: layout)
+                print("Removed new-addresses from \(LogText.escaped(layout.settings)), for the node's next start.")
             } else {
                 print("Gave \(bundle.nodeName) the new addresses, in \(LogText.escaped(layout.settings)). Restart it.")
             }

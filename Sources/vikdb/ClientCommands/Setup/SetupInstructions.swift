@@ -52,13 +52,17 @@ struct SetupInstructions {
         return commands.joined(separator: "\n")
     }
 
-    func steps(afterMoving node: Inventory.Node) -> String {
+    /// - Parameter told: the nodes whose bundles had a move of this node before.
+    func steps(afterMoving node: Inventory.Node, correcting told: [Inventory.Node]) -> String {
+        if node.formerAddress == nil, !told.isEmpty {
+            return "Called off the move of \(node.name). Install these bundles, and restart any node that ran with the "
+                + "move:\n\n\(installCommands(for: told))\n\(finishCommand)"
+        }
         guard node.formerAddress != nil else {
             return "Wrote the bundle of \(node.name). Install it:\n\n\(installCommands(for: [node]))\n\(finishCommand)"
         }
         let moving: [Inventory.Node] = inventory.members.filter { $0.formerAddress != nil }
-        // Without a majority to record the moves, every node must be told of them.
-        let restarted: [Inventory.Node] = 2 * moving.count < inventory.members.count ? moving : inventory.members
+        let restarted: [Inventory.Node] = inventory.toldOfMoves
         return """
             Wrote the bundle of \(node.name). The cluster will have these nodes:
 
@@ -66,7 +70,8 @@ struct SetupInstructions {
 
             \(firewall)
 
-            Stop \(moving.map(\.name).joined(separator: ", ")), and move the machine, or its /var/lib/vikdb. Then run:
+            Stop \(moving.map(\.name).joined(separator: ", ")), and move the machine, or its /var/lib/vikdb, leaving no copy.
+            Then run:
 
             \(installCommands(for: restarted))
 

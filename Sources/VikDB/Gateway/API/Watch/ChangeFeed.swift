@@ -108,7 +108,9 @@ final class ChangeFeed {
         let seat = Seat(of: source) { [feed = NIOLoopBound(self, eventLoop: eventLoop)] seat in
             feed.eventLoop.execute { feed.value.evict(seat, slot: slot) }
         }
-        guard budget.take(seat) else { throw .tryAgain(.overloaded, "too many watchers") }
+        guard budget.take(seat, filterBytes: request.filter.bytes) else {
+            throw .tryAgain(.overloaded, "too many watchers")
+        }
         if watcherCount == 0 { confirmation.restartTimeout(at: now) }
         watcherCount += 1
         let subscription = Subscription(request, connection, slot: slot, seat: seat, now: now)

@@ -6,6 +6,15 @@ struct WatchFilter {
     let ranges: [KeyRange]
     /// What the ``FilterIndex`` lists for the ranges: single keys, and prefixes.
     let terms: [KeyRange]
+    /// The memory for what the client has named. A dialect keeps each of its ranges, even if they overlap.
+    let bytes: Int
+
+    /// Two arrays, their places in the lists, and an entry of the index.
+    private static let bytesPerRange: Int = 256
+
+    private static func bytes(of ranges: [KeyRange]) -> Int {
+        ranges.reduce(0) { $0 + $1.start.count + $1.end.count + bytesPerRange }
+    }
 
     /// - Parameter wanted: ranges that may overlap, but must not be empty.
     init(_ wanted: [KeyRange]) {
@@ -20,6 +29,7 @@ struct WatchFilter {
             if range.end.isEmpty || last.end.precedes(range.end) { merged[merged.count - 1].end = range.end }
         }
         ranges = merged
+        bytes = Self.bytes(of: wanted)
         terms = merged.map(Self.term(covering:))
     }
 
@@ -50,6 +60,7 @@ struct WatchFilter {
             disjoint.append(range)
         }
         ranges = disjoint
+        bytes = Self.bytes(of: disjoint)
         terms = disjoint
     }
 }

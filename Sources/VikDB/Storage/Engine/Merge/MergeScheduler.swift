@@ -33,6 +33,9 @@ struct MergeScheduler {
     /// How many copies of its input must fit for a merge to start. It doubles whenever one runs out of space, as it may
     /// if compression was turned off.
     private var copies: UInt64 = 1
+    /// The tables that no merge reads any more, and those in which one has met an error that may pass.
+    private var damaged: Set<UInt64> = []
+    private var suspect: Set<UInt64> = []
 
     init(_ options: EngineOptions) {
         budget = options.space
@@ -45,8 +48,16 @@ struct MergeScheduler {
     /// Makes `version` current and determines which merge is due.
     mutating func update(for version: Version) {
         levels = version.metadata.levels
-        due = picker.pick(levels)
+        due = damaged.isEmpty ? picker.pick(levels) : picker.candidates(levels).first(where: isReadable)
     }
+
+    /// - Parameter isDamage: false for an error that may pass, after which one more attempt is made.
+    mutating func noteFailure(in tables: [UInt64], isDamage: Bool) {
+        if isDamage || !suspect.isDisjoint(with: tables) { damaged.formUnion(tables) }
+        suspect.formUnion(tables)
+    }
+
+    private func isReadable(_ plan: MergePlan) -> Bool { damaged.isDisjoint(with: plan.upper + plan.lower) }
 
     mutating func noteFlush() { hasNewGarbage = true }
 
@@ -95,7 +106,11 @@ struct MergeScheduler {
         if let due {
             if fits(due, available) { return due }
             if let other = picker.candidates(levels).first(where: { fits($0, available) }) { return other }
-            if let consolidation = picker.level0Consolidation(levels, maxBytes: spare / copies) { return consolidation }
+            if let consolidation = picker.level0Consolidation(levels, maxBytes: spare / copies),
+                isReadable(consolidation)
+            {
+                return consolidation
+            }
             if sweep == nil { sweep = .rewriting(nil) }
         }
         while true {
@@ -105,7 +120,9 @@ struct MergeScheduler {
                 hasNewGarbage = true
                 sweep = .rewriting(nil)
             }
-            if let plan = advanceSweep(available: available, effectsFloor: effectsFloor) { return plan }
+            if let plan = advanceSweep(available: available, effectsFloor: effectsFloor), isReadable(plan) {
+                return plan
+            }
         }
     }
 
@@ -176,7 +193,7 @@ struct MergeScheduler {
     }
 
     private func fits(_ plan: MergePlan, _ available: UInt64) -> Bool {
-        plan.isMove || copies * inputBytes(of: plan) <= spareBytes(for: plan, available)
+        isReadable(plan) && (plan.isMove || copies * inputBytes(of: plan) <= spareBytes(for: plan, available))
     }
 
     func inputBytes(of plan: MergePlan) -> UInt64 {

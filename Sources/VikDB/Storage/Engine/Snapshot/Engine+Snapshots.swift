@@ -60,7 +60,6 @@ extension Engine {
         at position: FlushedPosition, _ edit: (inout TableMaintenance) throws(StorageError) -> Void
     ) throws(StorageError) {
         try writer.withLock { writer throws(StorageError) in
-            if let failure = writer.failure { throw failure }
             precondition(position.index >= writer.applied.index, "the state never goes back")
             let (version, status) = try maintenance.withLock { maintenance throws(StorageError) in
                 try storage.removeObsolete()

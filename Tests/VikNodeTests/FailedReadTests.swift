@@ -196,7 +196,7 @@ import VikWire
 
         #expect(node.shell.failure == nil && node.findings == [file])
         node.shell.tick(running: [])
-        #expect(node.shell.waitingJobs(.background) == 0)
+        #expect(node.shell.waitingJobs(.background) == 0 && node.shell.core.health.isUnhealthy)
         #expect(node.isServed(Self.intactKey))
         let write = node.shell.put([2], key: "key2")
         node.shell.tick(5, running: Lane.allCases)

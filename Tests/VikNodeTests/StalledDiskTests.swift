@@ -136,7 +136,7 @@ import VikWire
         #expect(reason == "a leadership transfer is in progress")
         #expect(countTransfers(of: node, ticks: 12 * electionTimeouts) == 3)
         #expect(node.core.isLeader)
-        #expect(node.lines.count { $0.contains("the engine is stalled: transferring leadership") } == 1)
+        #expect(node.lines.count { $0.contains("is stalled or damaged: transferring leadership") } == 1)
 
         node.tick(1_500, answeredBy: [2, 3])
         #expect(countTransfers(of: node, ticks: 100) == 0)

@@ -93,7 +93,8 @@ extension Simulation {
             guard node.process != nil, mayLoseDisk(node) else { return }
             wipe(node, restartAfter: draw(10_000...1_000_000))
         case .zombie:
-            guard node.formerStore != nil, node.rollback == nil, mayLoseDisk(node) else { return }
+            guard let node = nodes.first(where: { $0.formerStore != nil && $0.rollback == nil }), mayLoseDisk(node)
+            else { return }
             bringBack(node, restartAfter: draw(10_000...1_000_000))
         }
     }

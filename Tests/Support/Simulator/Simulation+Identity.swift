@@ -43,6 +43,8 @@ extension Simulation {
             case .found(let own), .resume(let own):
                 node.restart = StartPlanner.Restart()
                 if own.id == node.member { return own }
+                // It was added again before the operator has taken its disk away.
+                if removed.contains(node.member) { return nil }
                 // Its log ends before it was added again under its name. The members send it back to ask.
                 guard !node.member.isFounder, recovered.state.lastIndex.rawValue < node.member.rawValue else {
                     fail("\(node.nodeName) takes itself for member \(own.id), but is \(node.member)")

@@ -174,6 +174,19 @@ import VikWire
     }
 
     /// Fifty pipelined requests are served one at a time, and other clients get their turns in between.
+    @Test func longURLCountsAsABodyWhileItWaitsForOne() throws {
+        var options = GatewayOptions()
+        options.maxCollectedBytes = 1 << 20
+        try EmbeddedGateway.run(options) { gateway in
+            let keys = (0..<3_000).map { "key=k\($0)" }.joined(separator: "&")
+            let clients = try (0..<3).map { _ in try gateway.client() }
+            for client in clients {
+                client.send("GET /kv/watch?\(keys) HTTP/1.1\r\nHost:x\r\nContent-Length: 1\r\n\r\n")
+            }
+            #expect(clients.compactMap { $0.response()?.status } == [429])
+        }
+    }
+
     @Test func smallRequestsAndOtherClientsPassLargeBodies() throws {
         try EmbeddedGateway.run { gateway in
             let flood = try (0..<8).map { _ in try gateway.client() }

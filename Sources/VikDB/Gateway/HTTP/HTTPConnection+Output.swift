@@ -84,6 +84,8 @@ extension HTTPConnection {
         if case .respond(let response, let withoutValues) = step {
             answer(response, withoutValues: withoutValues)
         } else if let slot {
+            // A write that the node has must not be rejected to make room.
+            if case .query = step {} else { releaseMemory() }
             try loop.submit(step, slot: slot)
         }
     }

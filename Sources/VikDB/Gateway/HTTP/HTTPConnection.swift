@@ -18,6 +18,7 @@ final class HTTPConnection: ChannelDuplexHandler {
     typealias OutboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
 
+    private static let memoryPerURLByte: Int = 16
     private static let noBody = ByteBuffer()
 
     let loop: GatewayLoop
@@ -361,6 +362,8 @@ final class HTTPConnection: ChannelDuplexHandler {
             if !isAdmitted { try admitClient() }
             let requestLimits = try request.requestLimits(fields, isReserved: isReserved, isLocal: isLocal)
             tokenID = request.tokenID
+            // A watch's filter is built from its URL, and would wait for the body outside the watchers' budget.
+            if fields.hasBody { try hold(head.uri.utf8.count * Self.memoryPerURLByte) }
             perform(report(.accepted(requestLimits)))
             // A doubtful token is checked while a large body arrives. Otherwise anybody could hold memory for a body
             // by making up a token.
@@ -426,7 +429,20 @@ final class HTTPConnection: ChannelDuplexHandler {
     /// Forgets the request in progress. The rest of its body may still arrive, so its pieces go on being counted.
     func finishRequest() {
         dropBody()
+        releaseMemory()
         current = RequestState(pieces: current.pieces)
+    }
+
+    private func hold(_ bytes: Int) throws(HTTPFailure) {
+        guard bytes >= GatewayOptions.countedBodyBytes, let slot else { return }
+        guard loop.collect(bytes, slot: slot) else { throw .tooManyBodies }
+        current.holdsMemory = true
+    }
+
+    func releaseMemory() {
+        guard current.holdsMemory, let slot else { return }
+        current.holdsMemory = false
+        loop.releaseBody(slot: slot)
     }
 
     private func dropBody() {
@@ -462,7 +478,10 @@ final class HTTPConnection: ChannelDuplexHandler {
             let body = current.body ?? Self.noBody
             dropBody()
             stopCheckingToken()
-            if let step = try current.request?.serve(body) { try take(step) }
+            guard let step = try current.request?.serve(body) else { return }
+            // The node's budget counts only writes, and a transaction may wait for a read.
+            if case .query = step { try hold(body.readableBytes) }
+            try take(step)
         } catch {
             answer(error)
         }

@@ -26,6 +26,8 @@ struct RequestState {
     var isCheckingToken: Bool = false
     /// The body so far, counted by ``GatewayLoop/collect(_:slot:)`` once it is large.
     var body: ByteBuffer?
+    /// Whether what was parsed from the request counts as a body, until it is no longer only read.
+    var holdsMemory: Bool = false
     /// Whether the body is complete, and waits for its turn to be parsed.
     var awaitsParsing: Bool = false
     var pieces = BodyPieces()

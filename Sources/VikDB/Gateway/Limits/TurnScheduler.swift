@@ -15,6 +15,8 @@ final class TurnScheduler {
 
     /// Bodies of this size are parsed in turns, so that smaller requests pass them.
     static let largeBodyBytes: Int = 1 << 10
+    /// Parsed requests bring replies. If those outlasted the pause, rounds would follow each other without a poll.
+    private static let parsingPause: TimeAmount = .milliseconds(1)
     /// A few milliseconds of parsing.
     private static let maxParsedBytes: Int = 256 << 10
 
@@ -88,10 +90,10 @@ final class TurnScheduler {
         }
     }
 
-    private func scheduleRound() {
+    private func scheduleRound(after pause: TimeAmount = roundPause) {
         guard !isRoundDue else { return }
         isRoundDue = true
-        eventLoop.assumeIsolated().scheduleTask(in: Self.roundPause) { [self] in runRound() }
+        eventLoop.assumeIsolated().scheduleTask(in: pause) { [self] in runRound() }
     }
 
     private func runRound() {
@@ -106,6 +108,7 @@ final class TurnScheduler {
         parseBodies()
         service.flush()
         isRoundDue = false
-        if !turns.isEmpty || !deferred.isEmpty || !senders.isEmpty { scheduleRound() }
+        if !senders.isEmpty { scheduleRound(after: Self.parsingPause) }
+        if !turns.isEmpty || !deferred.isEmpty { scheduleRound() }
     }
 }

@@ -5,6 +5,7 @@ import VikWire
 /// Starts the jobs of the background lane, one at a time: flushes, merges and the removal of files.
 struct BackgroundWork {
     private(set) var isBusy = false
+    private(set) var hasAbandonedMerge: Bool = false
     /// The tick at which the engine may retry a job that lacked disk space.
     private var retryAt: NodeInstant = .start
     /// The tick at which tombstones may again cause the early flush of a memtable.
@@ -44,7 +45,8 @@ struct BackgroundWork {
     mutating func ended(_ outcome: BackgroundOutcome, options: NodeOptions, now: NodeInstant) {
         isBusy = false
         switch outcome {
-        case .done, .removed, .abandoned: break
+        case .done, .removed: break
+        case .abandoned: hasAbandonedMerge = true
         case .postponed, .rejected: retryAt = now + options.housekeepingInterval
         }
     }

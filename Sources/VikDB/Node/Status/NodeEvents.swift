@@ -282,7 +282,7 @@ final class NodeEvents {
         notedTransferTerm = term
         let message: Logger.Message =
             switch weakness {
-            case .stalled: "the engine is stalled: transferring leadership"
+            case .stalled: "the engine is stalled or damaged: transferring leadership"
             case .fullDisk: "this disk is full: transferring leadership to a member with free space"
             case .slowLog: "the log is much slower than a majority's: transferring leadership"
             case .slowEngine: "the engine is much slower than another voter's: transferring leadership"

@@ -78,7 +78,8 @@ struct VerifyCommand: RemoteCommand {
                 deadline = .now + patience
             } else if .now >= deadline {
                 throw CommandFailure(
-                    "the node is too far behind to follow the check; try another", status: ClusterStatus.unavailable)
+                    "the node is too far behind to follow the check, or too damaged, as its /readyz says; try another",
+                    status: ClusterStatus.unavailable)
             }
         }
     }

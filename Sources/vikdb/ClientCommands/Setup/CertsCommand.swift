@@ -66,7 +66,8 @@ struct CertsCommand: Subcommand {
             guard names.count <= HostList.maxCount, names.allSatisfy(HostList.isHost) else {
                 throw ValidationError("\"\(argument)\" is not a list of host names and addresses without ports")
             }
-            try HostList.requireMatchable(names)
+            // A client's name is never matched, so its certificate must stay renewable.
+            if !renews { try HostList.requireMatchable(names) }
             guard names[0] != "ca" else {
                 throw ValidationError("\"ca\" is reserved for the CA's files: put another name first")
             }

@@ -6,8 +6,8 @@ import VikTestSupport
 /// Events that few random seeds reach. Each test forces one, whatever its seed, while all of the simulator's checks
 /// apply.
 @Suite(.serialized) struct RareEventScenarioTests {
-    /// ``RandomSeedsTests`` need not reach these.
-    static let events: Set<Coverage.Counter> = [.snapshotsResumed, .throttledWrites, .httpDiskFull]
+    /// ``RandomSeedsTests`` need not reach these. The scenarios of stores force the last one.
+    static let events: Set<Coverage.Counter> = [.snapshotsResumed, .throttledWrites, .httpDiskFull, .zombies]
 
     private static let seeds = Seeds.list(Seeds.isExhaustive ? 4 : 1)
 

@@ -9,7 +9,8 @@ import VikWire
 /// store is empty. The cluster may have removed the node and re-added it under a new member id, or the store may have
 /// been lost. The member may also just be lagging.
 ///
-/// A node's identity is fixed while it runs, so it restarts to adopt the correct one, or a new address. Bound to the node's loop.
+/// A node's identity is fixed while it runs, so it restarts to adopt the correct one, or a new address. Bound to the
+/// node's loop.
 final class IdentityCheck {
     struct Affiliation {
         /// The node's presumed cluster; zero if there is none.

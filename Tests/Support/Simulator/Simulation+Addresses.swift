@@ -105,8 +105,8 @@ extension Simulation {
         }
     }
 
-    /// Once the faults have ended, the operator does what a node's log advises. That is needed only if the node is at the
-    /// wrong machine, or none of the addresses that it knows leads to a member that could tell it more.
+    /// Once the faults have ended, the operator does what a node's log advises. That is needed only if the node is at
+    /// the wrong machine, or none of the addresses that it knows leads to a member that could tell it more.
     func attendToAddresses(of process: SimulatedProcess) {
         guard !isFaulty, hasOperator, !process.node.isFormer, let members = oracle.configuration?.members,
             let own = members.first(where: { $0.id == process.node.member })

@@ -133,14 +133,6 @@ package struct CertifiedKey {
         self.key = key
     }
 
-    /// Like the initializer, for a node. Its old connections would hide for days that no new one can be made.
-    static func tried(certificate: [UInt8], key: [UInt8]) throws(CredentialsError) -> CertifiedKey {
-        let own = try CertifiedKey(certificate: certificate, key: key)
-        _ = try own.sources
-        guard TrialHandshake.succeeds(own) else { throw .unusableKey }
-        return own
-    }
-
     /// BoringSSL signs with Ed25519 and P-521 keys, but by default does not verify such signatures.
     package static let signatureAlgorithms: [SignatureAlgorithm] = [
         .ecdsaSecp256R1Sha256, .ecdsaSecp384R1Sha384, .ecdsaSecp521R1Sha512, .ed25519, .rsaPssRsaeSha256,

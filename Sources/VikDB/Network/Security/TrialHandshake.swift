@@ -57,3 +57,13 @@ package enum TrialHandshake {
         return completion.isDone
     }
 }
+
+extension CertifiedKey {
+    /// Like the initializer, for a node. Its old connections would hide for days that no new one can be made.
+    static func tried(certificate: [UInt8], key: [UInt8]) throws(CredentialsError) -> CertifiedKey {
+        let own = try CertifiedKey(certificate: certificate, key: key)
+        _ = try own.sources
+        guard TrialHandshake.succeeds(own) else { throw .unusableKey }
+        return own
+    }
+}

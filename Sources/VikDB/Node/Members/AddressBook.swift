@@ -13,7 +13,7 @@ struct AddressBook {
     init(_ identity: NodeIdentity) {
         self.identity = identity
         changes = identity.addressChanges
-        // An added member replays configurations that are older than the one it has joined. Its id is its entry's index.
+        // An added member replays configurations older than the one that it has joined. Its id is its entry's index.
         guard let joined = identity.joined, !identity.member.id.isFounder else { return }
         reply = AddressReply(
             clusterID: joined.clusterID, configurationIndex: LogIndex(rawValue: identity.member.id.rawValue),

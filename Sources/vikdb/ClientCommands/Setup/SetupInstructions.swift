@@ -14,7 +14,8 @@ struct SetupInstructions {
         return table.text
     }
 
-    /// Rules that suit every machine. A node that is being replaced or moved keeps its access, because the others still need it.
+    /// Rules that suit every machine. A node that is being replaced or moved keeps its access, because the others
+    /// still need it.
     var firewall: String {
         let nodes = inventory.current
         let apiPorts = Self.set(nodes.map { String($0.apiPort) })

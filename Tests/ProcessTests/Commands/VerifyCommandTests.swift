@@ -86,10 +86,10 @@ extension ProcessTests {
             let table = try #require(names.last { $0.hasSuffix(".sst") })
             try TextFile.damage("some value 3", in: tables + table)
             try node.process.start()
-            try poll(for: "the pause") {
+            try poll(for: "the finding to be saved") {
                 // Every node must evaluate the condition to apply this write.
                 _ = try? node.process.client().request("PUT", "/raw/key3", body: "new", headers: ["If-Match: *"])
-                return node.process.log.contains("is corrupt") ? () : nil
+                return TextFile.read(node.process.directory + "/wal/last-check").contains(table) ? () : nil
             }
             try node.stop()
             try TextFile.damage("rome value 3", in: tables + table)

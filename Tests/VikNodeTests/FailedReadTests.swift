@@ -203,6 +203,22 @@ import VikWire
         #expect(node.shell.isWritten(write))
     }
 
+    @Test func writesThatWaitForAnAbandonedMergeNameTheDamage() throws {
+        let node = try Node()
+        try node.flipBit(inFileEndingIn: ".sst")
+
+        var rejection: Rejection?
+        for _ in 0..<100 where rejection == nil {
+            let write = node.shell.put([UInt8](repeating: 1, count: 40_000), key: "key3")
+            node.shell.tick(60, running: Lane.allCases)
+            rejection = node.shell.rejection(of: write)
+            node.shell.engine.requestFlush()
+            node.shell.tick(5, running: Lane.allCases)
+        }
+
+        #expect("\(String(describing: rejection))".contains("cannot merge its tables"))
+    }
+
     @Test func backupAfterAFailedOneIsRejectedAtOnceUntilTheFileCanBeRead() throws {
         let node = try Node(valueBytes: 300_000)
         let file = try node.flipBit(inFileEndingIn: ".sst")

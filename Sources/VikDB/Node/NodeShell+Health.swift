@@ -44,9 +44,11 @@ extension NodeShell {
 
     /// Whether damage keeps this node from applying entries, merging, expiring keys or sending snapshots.
     private var isUnfitToLead: Bool {
-        isPaused || health.hasFailedDuty(within: options.stallCalmTime, at: now)
-            || (background.hasAbandonedMerge && !checks.own.record.results.damage.isEmpty)
+        isPaused || cannotMerge || health.hasFailedDuty(within: options.stallCalmTime, at: now)
     }
+
+    /// Whether a merge has met damage that no check has disproved since.
+    var cannotMerge: Bool { background.hasAbandonedMerge && !checks.own.record.results.damage.isEmpty }
 
     private func fitness(of peer: RaftCore.PeerProgress) -> Fitness {
         guard isResponsiveVoter(peer), !peer.health.isUnhealthy, !peer.isInstalling else { return .stalled }

@@ -8,6 +8,8 @@ import VikWire
 extension NodeShell {
     /// For a write that has waited too long at the ``RevocationBarrier``.
     private static let heldByRevocation: Rejection = .notReady("earlier entries are not applied yet")
+    private static let mergesAbandoned: Rejection = .notReady(
+        "it cannot merge its tables, because one is damaged; see \"Damaged stores\" in \(StoreTexts.guide)")
 
     // MARK: Admission
 
@@ -42,7 +44,8 @@ extension NodeShell {
     func reject(_ write: ClientWrite, _ rejection: Rejection) {
         if write.cost.isRenewal { expiry.time.interrupt() }
         if write.cost.extendsLifetimes, rejection == Self.heldByRevocation { expiry.time.awaitRetry() }
-        replies.append(.notApplied(rejection), to: write.caller)
+        let isForGood: Bool = rejection == .engineBehind && cannotMerge
+        replies.append(.notApplied(isForGood ? Self.mergesAbandoned : rejection), to: write.caller)
     }
 
     /// Why the node accepts no such write, however short its queue is.

@@ -173,7 +173,6 @@ import VikWire
         #expect(try take(1) == .general && displaced.withLock { $0 } == 33)
     }
 
-    /// Fifty pipelined requests are served one at a time, and other clients get their turns in between.
     @Test func longURLCountsAsABodyWhileItWaitsForOne() throws {
         var options = GatewayOptions()
         options.maxCollectedBytes = 1 << 20
@@ -206,6 +205,7 @@ import VikWire
         }
     }
 
+    /// Fifty pipelined requests are served one at a time, and other clients get their turns in between.
     @Test func pipelinedRequestsDoNotStarveOtherClients() throws {
         try EmbeddedGateway.run { gateway in
             let many = try gateway.client()

@@ -359,7 +359,11 @@ final class HTTPConnection: ChannelDuplexHandler {
                 RequestMethod(head.method), head.uri, in: current.dialect, fields, from: context?.channel.remoteAddress,
                 loop)
             current.request = request
-            if !isAdmitted { try admitClient() }
+            // The mode can change while the connection is open.
+            if !isAdmitted, !loop.authenticator.isEnforcing {
+                try LocalAccess.admit(context?.channel, to: loop.service.status, isAdminPort: loop.isAdmin)
+                isAdmitted = true
+            }
             let requestLimits = try request.requestLimits(fields, isReserved: isReserved, isLocal: isLocal)
             tokenID = request.tokenID
             // A watch's filter is built from its URL, and would wait for the body outside the watchers' budget.
@@ -375,34 +379,6 @@ final class HTTPConnection: ChannelDuplexHandler {
         } catch {
             answer(error)
         }
-    }
-
-    /// - Throws: a 403 if the node is local, and the client is on another machine.
-    private func admitClient() throws(HTTPFailure) {
-        // The mode can change while the connection is open.
-        guard !loop.authenticator.isEnforcing else { return }
-        let status: NodeStatus = loop.service.status
-        guard isLocal || status.hasRemoteMembers || isClientOnThisMachine else {
-            // The entry that enforces tokens may be among those that it has yet to apply.
-            if status.isCatchingUp, status.appliedIndex < status.lastIndex {
-                throw HTTPFailure(.notReady, "this node is replaying its log")
-            }
-            let port: Int = context?.channel.localAddress?.port ?? 0
-            let flag: String = loop.isAdmin ? "-admin-addr" : "-addr"
-            throw HTTPFailure(
-                .forbidden,
-                "this node serves only its own machine; to serve others too, start it with \(flag) 0.0.0.0:\(port), "
-                    + "or \(flag) [::]:\(port) for IPv6")
-        }
-        isAdmitted = true
-    }
-
-    private var isClientOnThisMachine: Bool {
-        guard let client = context?.channel.remoteAddress?.ipAddress else { return false }
-        if client == context?.channel.localAddress?.ipAddress { return true }
-        // Linux connects to a secondary address from the primary one.
-        let devices: [NIONetworkDevice] = (try? System.enumerateDevices()) ?? []
-        return devices.contains { $0.address?.ipAddress.map { [$0, "::ffff:" + $0].contains(client) } ?? false }
     }
 
     /// Drops the reply to a check that the body, or a response, has overtaken.

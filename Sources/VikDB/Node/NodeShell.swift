@@ -164,6 +164,8 @@ package final class NodeShell {
     package var isClosed: Bool { phase == .closed }
     /// Whether applying has met damage.
     package var isPaused: Bool { applier.stage.damage != nil }
+    /// Whether flushes or merges are so far behind that even small writes wait for them.
+    package var isPaceVeryLow: Bool { admission.pace.isVeryLow(options) }
     package var isInBackground: Bool { background.isBusy }
     package var failure: StorageError? { if case .failed(let error) = phase { error } else { nil } }
 

@@ -65,6 +65,9 @@ extension SimulationProfile {
 /// Without a fault, no renewal, small write or read may be rejected or take longer than ``healthyBound``, no node may
 /// report a stall, and the leader must stay. With one in a minority, each must succeed at the other nodes within
 /// ``faultyBound``. No node may stay ready for that long unless a renewal is committed.
+///
+/// One bulk write can use up most of the room that these tiny memtables keep for small writes. At the very low pace
+/// that follows, a transaction of a few keys costs seconds, so writes then have the ``faultyBound`` too.
 final class AvailabilityWorkload {
     /// In microseconds, like the rest.
     private static let healthyBound: UInt64 = 400_000
@@ -81,6 +84,8 @@ final class AvailabilityWorkload {
     private var outageEnd: UInt64 = 0
     /// The cluster is healthy from then on, until the next fault.
     private(set) var healthySince: UInt64 = 0
+    /// When the leader's pace was last seen to be very low.
+    private var lowPaceAt: UInt64 = 0
     private var nextClient = 1_000
 
     init(in simulation: Simulation) {
@@ -182,6 +187,7 @@ final class AvailabilityWorkload {
         var notReadyAt = notReadyAt
         for node in simulation.nodes {
             let status = node.process!.board.status
+            if node.position == simulation.leaderPosition, node.process!.shell.isPaceVeryLow { lowPaceAt = now }
             if status.leaderID == nil || status.complaint != nil { notReadyAt[node.position] = now }
             guard now - max(renewedAt, notReadyAt[node.position]) > Self.faultyBound else { continue }
             return simulation.fail("\(node.nodeName) is ready, but no renewal is committed")
@@ -243,7 +249,7 @@ final class AvailabilityWorkload {
         let node = healthyNode()
         let sent = request()
         send(sent, to: node, timeout: Self.faultyBound / 3) { [self] outcome in
-            let isHealthy = start >= healthySince
+            let isHealthy = start >= healthySince && (start > lowPaceAt || !sent.kind.isPaced)
             let waited = now - min(now, max(start, outageEnd))
             let isAtFollower = simulation.leaderPosition != node.position
             let bound = if case .get = sent.kind, isAtFollower { Self.healthyReadBound } else { Self.healthyBound }
@@ -300,6 +306,15 @@ final class AvailabilityWorkload {
                 }
                 simulation.coverage[.leasesOfDeadHolders] += 1
             }
+        }
+    }
+}
+
+extension SimulatedRequest.Kind {
+    fileprivate var isPaced: Bool {
+        switch self {
+        case .get, .lease(.renew): false
+        default: true
         }
     }
 }

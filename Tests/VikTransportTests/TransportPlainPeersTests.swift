@@ -1,4 +1,3 @@
-import NIOCore
 import Synchronization
 import Testing
 import VikNetwork
@@ -10,15 +9,14 @@ import VikWire
 
 /// `-accept-plain-peers`: a node that encrypts, among some that do not yet.
 @Suite struct TransportPlainPeersTests {
-    private static let secret = ClusterSecret(key: [1, 2, 3], line: Array("the line of the file".utf8))
-    private static let nonce = [UInt8](repeating: 7, count: 32)
+    private static let secret = ClusterSecret(key: [1, 2, 3])
 
     private static func configure(
-        _ plainPeers: PlainPeers?, _ secrets: [ClusterSecret] = [secret]
+        _ plainPeers: Bool, _ secrets: [ClusterSecret] = [secret]
     ) -> @Sendable (inout TransportOptions) -> Void {
         { options in
             options.credentials = .knowing(secrets)
-            options.plainPeers = plainPeers
+            options.acceptsPlainPeers = plainPeers
         }
     }
 
@@ -40,14 +38,13 @@ import VikWire
     }
 
     @Test func aClusterGetsItsFirstSecretNodeByNode() async throws {
-        try await Self.connect(Self.configure(.any), Self.configure(nil, []))
-        try await Self.connect(Self.configure(.any), Self.configure(.any))
-        try await Self.connect(Self.configure(.any), Self.configure(nil))
+        try await Self.connect(Self.configure(true), Self.configure(false, []))
+        try await Self.connect(Self.configure(true), Self.configure(true))
+        try await Self.connect(Self.configure(true), Self.configure(false))
     }
 
     /// Node 1 with the secret, whose peer 3 the test plays.
-    private static func accepting(_ plainPeers: PlainPeers?, _ body: (TransportNode) async throws -> Void) async throws
-    {
+    private static func accepting(_ plainPeers: Bool, _ body: (TransportNode) async throws -> Void) async throws {
         let node = TransportNode(1)
         try await TransportNode.running([node]) {
             try await node.start(configure: configure(plainPeers))
@@ -56,53 +53,14 @@ import VikWire
         }
     }
 
-    @Test func earlierBuildsProveTheSecretWhenTheyDial() async throws {
-        try await Self.accepting(.proved) { node in
-            for (secret, isKnown) in [(Self.secret, true), (TransportSecretTests.other, false)] {
-                let raw = try await RawPeer.dial(node.port)
-                try await raw.send(AuthenticationChallenge(nonce: Self.nonce).frame)
-                let reply = try AuthenticationReply(from: try #require(try await raw.next(.authenticationReply)))
-                #expect(Self.secret.accepts(reply.proof, of: .acceptor, dialler: Self.nonce, acceptor: reply.nonce))
-                let proof = secret.proof(of: .dialler, dialler: Self.nonce, acceptor: reply.nonce)
-                var bytes = AuthenticationProof(proof: proof).frame
-                bytes.writeImmutableBuffer(Hello.from(3, to: 1, .control).dialled)
-                try await raw.send(bytes)
-                #expect((try await raw.next(.helloReply) != nil) == isKnown)
-                try await raw.close()
-            }
-        }
-    }
-
-    @Test func earlierBuildsProveTheSecretWhenTheyAreDialled() async throws {
-        let accepted: @Sendable (RawPeer) async throws -> Void = { raw in
-            try await eventually("something") { raw.received.readableBytes > 0 || raw.isClosed }
-            // As an older build does with input that it does not recognize.
-            guard raw.received.getInteger(at: 0) != UInt8(0x16) else { return try await raw.close() }
-            guard let frame = try await raw.next(.authenticationChallenge) else { return }
-            let nonce = try AuthenticationChallenge(from: frame).nonce
-            let proof = Self.secret.proof(of: .acceptor, dialler: nonce, acceptor: Self.nonce)
-            try await raw.send(AuthenticationReply(nonce: Self.nonce, proof: proof).frame)
-            guard let answer = try await raw.next(.authenticationProof) else { return }
-            #expect(
-                Self.secret.accepts(
-                    try AuthenticationProof(from: answer).proof, of: .dialler, dialler: nonce, acceptor: Self.nonce))
-            guard let hello = try await raw.next(.hello) else { return }
-            try await raw.send(Hello.from(3, to: 1, try Hello(from: hello).channel).answered)
-        }
-        try await TransportNode.dialling(Self.configure(.proved), accepted: accepted) { node, _ in
-            try await eventually("both links") { node.seen.withLock { $0.up.count == 2 } }
-        }
-    }
-
-    /// Only `any` accepts an unauthenticated peer, and without the flag no unencrypted peer is accepted.
-    @Test(arguments: [nil, .proved, .any] as [PlainPeers?]) func unauthenticatedHelloIsAcceptedOnlyInModeAny(
-        plainPeers: PlainPeers?
+    @Test(arguments: [false, true]) func unauthenticatedHelloIsAcceptedOnlyWithTheFlag(
+        plainPeers: Bool
     ) async throws {
         try await Self.accepting(plainPeers) { node in
             let raw = try await RawPeer.dial(node.port)
             try await raw.send(Hello.from(3, to: 1, .control).dialled)
-            #expect((try await raw.next(.helloReply) != nil) == (plainPeers == .any))
-            if plainPeers != .any {
+            #expect((try await raw.next(.helloReply) != nil) == plainPeers)
+            if !plainPeers {
                 #expect(
                     node.log.warnings.contains { $0.contains("this node uses -cluster-secret-file, the peer has none") }
                 )

@@ -157,7 +157,6 @@ import VikWire
             ("a hello", Self.hello.dialled),
             ("a join request", JoinRequest(store: StoreID(high: 1, low: 1), nodeName: "x").frame),
             ("a heartbeat", Message.heartbeat(round: 1).frame),
-            ("a challenge", AuthenticationChallenge(nonce: [UInt8](repeating: 1, count: 32)).frame),
             ("a proof", Self.proof(acceptor: Self.nothing).frame),
             ("HTTP", ByteBuffer(string: "GET / HTTP/1.1\r\n\r\n")),
         ]

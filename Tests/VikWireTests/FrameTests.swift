@@ -56,8 +56,7 @@ import VikWire
     /// Matches the table of types in `proto-spec.md`.
     @Test(
         arguments: [
-            (.hello, 12...1_024), (.helloReply, 12...1_024), (.authenticationChallenge, 44...44),
-            (.authenticationReply, 64...64), (.authenticationProof, 32...32), (.voteRequest, 25...25),
+            (.hello, 12...1_024), (.helloReply, 12...1_024), (.authenticationProof, 32...32), (.voteRequest, 25...25),
             (.voteReply, 9...9), (.append, 36...9_444_468), (.appendReply, 17...33), (.heartbeat, 24...24),
             (.heartbeatReply, 24...30), (.readIndexRequest, 16...16), (.readIndexReply, 24...24),
             (.snapshotOffer, 40...40), (.snapshotChunk, 37...2_097_188), (.snapshotReply, 25...25),
@@ -105,7 +104,7 @@ import VikWire
 
     @Test func eachModeAllowsItsTypesOnly() throws {
         let modes: [FrameDecoder.Mode] = [
-            .hello, .helloReply, .joinReply, .authenticationChallenge, .authenticationReply, .authenticationProof,
+            .hello, .helloReply, .joinReply, .authenticationProof,
             .messages(.control), .messages(.bulk), .messages(.snapshot), .nothing, .addressReply,
         ]
         for type in UInt8.min...UInt8.max {
@@ -116,8 +115,6 @@ import VikWire
                     case .hello: known == .hello || known == .joinRequest || known == .addressRequest
                     case .addressReply: known == .addressReply
                     case .joinReply: known == .joinReply
-                    case .authenticationChallenge: known == .authenticationChallenge
-                    case .authenticationReply: known == .authenticationReply
                     case .authenticationProof: known == .authenticationProof
                     case .helloReply: known == .helloReply
                     case .messages(.control):

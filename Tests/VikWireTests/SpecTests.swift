@@ -79,23 +79,6 @@ import VikWire
     }
 
     @Test func authentication() throws {
-        let bytes = { (range: Range<UInt8>) in Array(range) }
-        let reply = SpecExamples.all["authentication-reply"]!
-        try handshake(
-            "authentication-challenge", .authenticationChallenge, AuthenticationChallenge(nonce: bytes(0x40..<0x60))
-        ) {
-            FrameEncoder.write($0, into: &$1)
-        } read: { frame throws(WireError) in
-            try AuthenticationChallenge(from: frame)
-        }
-        try handshake(
-            "authentication-reply", .authenticationReply,
-            AuthenticationReply(nonce: bytes(0x60..<0x80), proof: Array(reply.suffix(32)))
-        ) {
-            FrameEncoder.write($0, into: &$1)
-        } read: { frame throws(WireError) in
-            try AuthenticationReply(from: frame)
-        }
         for name in ["authentication-proof", "authentication-proof-acceptor"] {
             let proof = Array(SpecExamples.all[name]!.suffix(32))
             try handshake(name, .authenticationProof, AuthenticationProof(proof: proof)) {
@@ -117,7 +100,7 @@ import VikWire
                 "hello", "hello-reply", "hello-reply-log-end", "hello-reply-refused", "configuration", "join-request",
                 "transaction",
                 "join-reply-member", "join-reply-unknown",
-                "authentication-challenge", "authentication-reply", "authentication-proof",
+                "authentication-proof",
                 "authentication-proof-acceptor",
             ]
         #expect(Set(SpecExamples.all.keys) == Set(tested))

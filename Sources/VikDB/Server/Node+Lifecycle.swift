@@ -51,7 +51,7 @@ extension Node {
             status.memberID = identity.member.id
             let peerCredentials = settings.replication?.credentials
             if let credentials = peerCredentials?.current { status.peerSecurity = PeerSecurity(credentials) }
-            status.acceptsPlainPeers = settings.replication?.plainPeers != nil
+            status.acceptsPlainPeers = settings.replication?.acceptsPlainPeers == true
             let certificates = CertificatesInUse(api: settings.apiCredentials, peers: peerCredentials)
             let board = StatusBoard(status)
             let ended = eventLoop.makePromise(of: StorageError?.self)
@@ -77,7 +77,7 @@ extension Node {
                     nodes reach it
                     """, metadata: ["replication": "\(address)"])
             }
-            if settings.replication?.plainPeers != nil {
+            if settings.replication?.acceptsPlainPeers == true {
                 logger.warning(
                     """
                     -accept-plain-peers: peers that do not encrypt are let in; restart without it once no node needs it
@@ -180,7 +180,7 @@ private struct LoopParts: Sendable {
         var options = TransportOptions(seed: seed)
         options.startupGrace = .seconds(5)
         options.credentials = settings.replication?.credentials
-        options.plainPeers = settings.replication?.plainPeers
+        options.acceptsPlainPeers = settings.replication?.acceptsPlainPeers == true
         options.forwardedPort = settings.replicationPort(advertisedAs: own.address)
         let identityCheck = IdentityCheck(
             of: identity, own, eventLoop: eventLoop, options: options, logger: logger, whenReplaced: whenReplaced)

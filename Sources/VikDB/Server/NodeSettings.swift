@@ -55,7 +55,7 @@ package struct NodeSettings: Sendable {
         /// From `-cluster-secret-file`. If nil, anyone who can reach the replication port is trusted.
         package var credentials: Rotating<PeerCredentials>?
         /// `-accept-plain-peers`
-        package var plainPeers: PlainPeers?
+        package var acceptsPlainPeers: Bool = false
         /// `-new-addresses`
         package var addressChanges = AddressChanges()
 

@@ -77,12 +77,9 @@ extension CloseReason {
         cause: "this node uses -peer-cert-file, the peer does not encrypt", fault: .certificate)
     static let otherSecret = Self(
         cause: "the peer's -cluster-secret-file does not hold this node's secret", fault: .secret)
-    static let peerIsOld = Self(
-        cause: "the peer is of an earlier version, which does not encrypt: -accept-plain-peers proved lets it in while "
-            + "you upgrade", fault: .rejected)
     static let closedAtEncryption = Self(
         cause: "closed by the peer when asked to encrypt, its log says why: packets may be lost, "
-            + "it may have no -cluster-secret-file or -peer-cert-file, or it may run an earlier version",
+            + "or it may have no -cluster-secret-file or -peer-cert-file",
         fault: .rejected)
     static let closedAtProof = Self(
         cause:

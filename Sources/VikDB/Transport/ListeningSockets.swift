@@ -41,7 +41,7 @@ final class ListeningSockets {
     }
 
     /// Otherwise anybody who reaches the port is trusted, and the node must not choose to be reachable more widely.
-    private var authenticatesPeers: Bool { options.credentials != nil && options.plainPeers != .any }
+    private var authenticatesPeers: Bool { options.credentials != nil && !options.acceptsPlainPeers }
 
     // MARK: Starting and stopping
 

@@ -40,8 +40,8 @@ final class PeerConnection: ChannelInboundHandler {
     private let side: PeerAuthentication.Side
     /// Nil if any peer is trusted.
     private let credentials: PeerCredentials?
-    /// The peers trusted without encryption; nil if none are.
-    private let plainPeers: PlainPeers?
+    /// Whether the other side is trusted without encryption.
+    private let mayBePlain: Bool
     private var trust: Trust
     /// The certificate that the other side presented, and the secret that it proved.
     private var certificate: PeerCertificate?
@@ -66,14 +66,13 @@ final class PeerConnection: ChannelInboundHandler {
         case waiting
         case encrypting
         case proving(PeerAuthentication)
-        case provingPlainly(PlainAuthentication)
         case full
     }
 
     /// - Parameters:
     ///   - mode: the frames that may start the other side's handshake.
     ///   - host: the host that was dialled; nil for an acceptor.
-    ///   - isPlain: whether a dialler skips encryption, as ``TransportOptions/plainPeers`` allows.
+    ///   - isPlain: whether a dialler skips encryption, as ``TransportOptions/acceptsPlainPeers`` allows.
     init(
         to host: String?, expecting mode: FrameDecoder.Mode, isPlain: Bool = false, options: TransportOptions,
         owner: any PeerConnectionOwner
@@ -81,7 +80,7 @@ final class PeerConnection: ChannelInboundHandler {
         side = host == nil ? .acceptor : .dialler
         dialledHost = host
         credentials = options.credentials?.current
-        plainPeers = side == .acceptor || isPlain ? options.plainPeers : nil
+        mayBePlain = (side == .acceptor || isPlain) && options.acceptsPlainPeers
         trust = credentials == nil ? .full : .unknown
         handshakeMode = mode
         decoder = FrameDecoder(mode: credentials == nil ? mode : .nothing)
@@ -178,7 +177,6 @@ final class PeerConnection: ChannelInboundHandler {
             while let frame = try decoder.next(from: &rest) {
                 switch trust {
                 case .proving(let authentication): follow(try authentication.judge(frame))
-                case .provingPlainly(let authentication): try proceed(authentication, with: frame)
                 case .unknown, .waiting, .encrypting, .full: try owner.connection(self, received: frame)
                 }
                 guard self.owner != nil else { return }
@@ -233,8 +231,8 @@ final class PeerConnection: ChannelInboundHandler {
         } else if side == .acceptor {
             // The dialler speaks first, and its first byte shows whether it encrypts.
             return
-        } else if let plainPeers {
-            doWithoutEncryption(plainPeers)
+        } else if mayBePlain {
+            beginHandshake(after: nil)
         } else {
             trust = .waiting
             encrypt()
@@ -279,8 +277,8 @@ final class PeerConnection: ChannelInboundHandler {
             trust = .waiting
             owner?.connectionAsksToEncrypt(self)
             return true
-        case .unknown where plainPeers != nil:
-            doWithoutEncryption(plainPeers!)
+        case .unknown where mayBePlain:
+            beginHandshake(after: nil)
             return false
         case .waiting:
             // A real ClientHello is much shorter.
@@ -290,7 +288,7 @@ final class PeerConnection: ChannelInboundHandler {
                 end(.violation(.tooLarge(field: "first message", value: UInt64(count), limit: UInt64(limit))))
             }
             return true
-        case .unknown, .encrypting, .proving, .provingPlainly, .full: return false
+        case .unknown, .encrypting, .proving, .full: return false
         }
     }
 
@@ -313,35 +311,13 @@ final class PeerConnection: ChannelInboundHandler {
         owner?.connectionMayGreet(self)
     }
 
-    private func doWithoutEncryption(_ plainPeers: PlainPeers) {
-        guard plainPeers == .proved, let credentials else { return beginHandshake(after: nil) }
-        let authentication = PlainAuthentication(as: side, knowing: credentials.secrets)
-        trust = .provingPlainly(authentication)
-        decoder.mode = authentication.firstMode
-        if let opening = authentication.opening { write(opening) }
-    }
-
-    private func proceed(_ authentication: PlainAuthentication, with frame: Frame) throws(WireError) {
-        var authentication = authentication
-        switch try authentication.receive(frame) {
-        case .send(let bytes, let next):
-            trust = .provingPlainly(authentication)
-            decoder.mode = next
-            write(bytes)
-        case .known(let secret, let answer):
-            self.secret = secret
-            beginHandshake(after: answer)
-        case .rejected(let ending): end(ending)
-        }
-    }
-
     /// The most likely reason if the other side closes the connection now.
     private var closedByPeer: CloseReason {
         switch trust {
         case .encrypting where side == .dialler: .closedAtEncryption
         case .proving where side == .dialler: .closedAtProof
         // A probe that only connects is not a sign of trouble.
-        case .unknown, .waiting, .encrypting, .proving, .provingPlainly, .full: .closedByPeer
+        case .unknown, .waiting, .encrypting, .proving, .full: .closedByPeer
         }
     }
 
@@ -351,13 +327,12 @@ final class PeerConnection: ChannelInboundHandler {
         // These take the place of a Hello.
         if type == .joinRequest || type == .addressRequest { type = .hello }
         switch (trust, type) {
-        case (.unknown, .hello), (.provingPlainly, .hello):
+        case (.unknown, .hello):
             return credentials?.secrets.isEmpty ?? true ? .onlyThisNodeEncrypts : .onlyThisNodeHasSecret
         case (.proving, .hello): return .onlyThisNodeHasSecret
         case (.full, .authenticationProof) where peer == nil: return .onlyPeerHasSecret
-        case (.unknown, .authenticationChallenge): return .peerIsOld
         case (.full, _) where credentials == nil && decoder.mode == .hello:
-            return type == .authenticationChallenge || beginsTLS ? .onlyPeerEncrypts : .violation(error)
+            return beginsTLS ? .onlyPeerEncrypts : .violation(error)
         default: return .violation(error)
         }
     }

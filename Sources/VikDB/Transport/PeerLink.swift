@@ -174,7 +174,7 @@ final class PeerLink: PeerConnectionOwner {
     }
 
     private func retry(after ending: CloseReason) {
-        if ending == .closedAtEncryption, transport.options.plainPeers != nil { return dial(isPlain: true) }
+        if ending == .closedAtEncryption, transport.options.acceptsPlainPeers { return dial(isPlain: true) }
         let wasTurnedAway = ending == .unknownToPeer || ending == .storeRejected
         lastFailure = ending
         transport.noteLinkChange()

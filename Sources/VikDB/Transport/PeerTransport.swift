@@ -234,7 +234,7 @@ package final class PeerTransport {
 
     /// Connected peers that do not encrypt, although this node would.
     package var plainPeers: Set<MemberID> {
-        guard options.plainPeers != nil else { return [] }
+        guard options.acceptsPlainPeers else { return [] }
         let dialled = links.filter { $0.value.control.isPlain || $0.value.bulk.isPlain }.map(\.key)
         return Set(dialled + listener.plainMembers)
     }

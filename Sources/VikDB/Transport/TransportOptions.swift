@@ -3,14 +3,6 @@ import VikNetwork
 import VikPlatform
 import VikWire
 
-/// Peers that may connect unencrypted while a cluster migrates to encryption (`-accept-plain-peers`).
-package enum PlainPeers: String, CaseIterable, Sendable {
-    /// Peers that prove the secret, as earlier builds do.
-    case proved
-    /// Any peer, for a cluster that previously had no secret.
-    case any
-}
-
 /// Limits and timeouts of the transport.
 package struct TransportOptions: Sendable {
     /// For connecting to one address, and again for the handshake.
@@ -47,8 +39,8 @@ package struct TransportOptions: Sendable {
     /// If set, connections are encrypted and both sides prove that they belong to the cluster. If nil, anyone who can
     /// reach the port is trusted.
     package var credentials: Rotating<PeerCredentials>?
-    /// The peers exempt from encryption, if any.
-    package var plainPeers: PlainPeers?
+    /// Whether any peer may connect unencrypted, while a cluster begins to encrypt (`-accept-plain-peers any`).
+    package var acceptsPlainPeers: Bool = false
     /// Seed of the jitter.
     package var seed: UInt64
 

@@ -1,60 +1,7 @@
 import NIOCore
 
 // Both sides of an encrypted connection prove that they know the cluster's secret before anything else is decoded.
-// `proto-spec.md` defines what each proof is computed over, and the plaintext exchange used by earlier builds.
-
-/// The first frame that earlier builds send if the cluster has a secret.
-package struct AuthenticationChallenge: Equatable, Sendable {
-    package static let nonceBytes = 32
-    static let bodyBytes = 12 + nonceBytes
-
-    /// 32 random bytes, never reused.
-    package var nonce: [UInt8]
-
-    package init(nonce: [UInt8]) {
-        precondition(nonce.count == Self.nonceBytes)
-        self.nonce = nonce
-    }
-
-    func writeBody(into buffer: inout ByteBuffer) {
-        buffer.writeMultipleIntegers(Hello.magic, Hello.oldestVersion, Hello.currentVersion)
-        buffer.writeBytes(nonce)
-    }
-
-    package init(from frame: Frame) throws(WireError) {
-        var body = frame.body
-        _ = try Hello.readVersions(from: &body, "authentication challenge")
-        self.init(nonce: try body.readExactly(Self.nonceBytes, "authentication challenge"))
-        guard body.readableBytes == 0 else { throw .invalid("bytes after the end of a challenge") }
-    }
-}
-
-/// The reply of earlier builds: the acceptor's proof, and its own challenge.
-package struct AuthenticationReply: Equatable, Sendable {
-    static let bodyBytes = AuthenticationChallenge.nonceBytes + AuthenticationProof.proofBytes
-
-    /// The acceptor's challenge: 32 random bytes, never reused.
-    package var nonce: [UInt8]
-    package var proof: [UInt8]
-
-    package init(nonce: [UInt8], proof: [UInt8]) {
-        precondition(nonce.count == AuthenticationChallenge.nonceBytes && proof.count == AuthenticationProof.proofBytes)
-        self.nonce = nonce
-        self.proof = proof
-    }
-
-    func writeBody(into buffer: inout ByteBuffer) {
-        buffer.writeBytes(nonce)
-        buffer.writeBytes(proof)
-    }
-
-    package init(from frame: Frame) throws(WireError) {
-        var body = frame.body
-        let nonce = try body.readExactly(AuthenticationChallenge.nonceBytes, "authentication reply")
-        self.init(nonce: nonce, proof: try body.readExactly(AuthenticationProof.proofBytes, "authentication reply"))
-        guard body.readableBytes == 0 else { throw .invalid("bytes after the end of an authentication reply") }
-    }
-}
+// `proto-spec.md` defines what each proof is computed over.
 
 /// Proves that the sender knows the cluster's secret.
 package struct AuthenticationProof: Equatable, Sendable {
@@ -75,14 +22,8 @@ package struct AuthenticationProof: Equatable, Sendable {
 
     package init(from frame: Frame) throws(WireError) {
         var body = frame.body
-        self.init(proof: try body.readExactly(Self.proofBytes, "authentication proof"))
+        guard let proof = body.readBytes(length: Self.proofBytes) else { throw .truncated("authentication proof") }
+        self.init(proof: proof)
         guard body.readableBytes == 0 else { throw .invalid("bytes after the end of a proof") }
-    }
-}
-
-extension ByteBuffer {
-    fileprivate mutating func readExactly(_ count: Int, _ what: String) throws(WireError) -> [UInt8] {
-        guard let bytes = readBytes(length: count) else { throw .truncated(what) }
-        return bytes
     }
 }

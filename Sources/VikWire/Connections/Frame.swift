@@ -35,8 +35,7 @@ extension MessageType {
             .snapshotReply, .timeoutNow, .storeVerdict, .expeditedReply, .labelRequest, .labelReply:
             .control
         case .snapshotOffer, .snapshotChunk, .snapshotEnd: .snapshot
-        case .hello, .helloReply, .authenticationChallenge, .authenticationReply, .authenticationProof, .joinRequest,
-            .joinReply, .addressRequest, .addressReply:
+        case .hello, .helloReply, .authenticationProof, .joinRequest, .joinReply, .addressRequest, .addressReply:
             nil
         }
     }
@@ -67,8 +66,6 @@ extension MessageType {
         case .expeditedReply: ForwardedReply.bodyBytes.lowerBound...ForwardedReply.maxExpeditedBytes
         case .peerRequest: PeerRequest.bodyBytes
         case .peerReply: PeerReply.bodyBytes
-        case .authenticationChallenge: AuthenticationChallenge.bodyBytes...AuthenticationChallenge.bodyBytes
-        case .authenticationReply: AuthenticationReply.bodyBytes...AuthenticationReply.bodyBytes
         case .authenticationProof: AuthenticationProof.bodyBytes...AuthenticationProof.bodyBytes
         case .joinRequest: Hello.prefixBytes...WireLimits.maxHelloBodyBytes
         case .addressRequest: 24...24
@@ -91,14 +88,6 @@ package enum FrameEncoder {
 
     package static func write(helloReply: Hello, into buffer: inout ByteBuffer) {
         write(.helloReply, into: &buffer) { helloReply.writeBody(into: &$0) }
-    }
-
-    package static func write(_ challenge: AuthenticationChallenge, into buffer: inout ByteBuffer) {
-        write(.authenticationChallenge, into: &buffer) { challenge.writeBody(into: &$0) }
-    }
-
-    package static func write(_ reply: AuthenticationReply, into buffer: inout ByteBuffer) {
-        write(.authenticationReply, into: &buffer) { reply.writeBody(into: &$0) }
     }
 
     package static func write(_ proof: AuthenticationProof, into buffer: inout ByteBuffer) {
@@ -143,9 +132,6 @@ package enum FrameEncoder {
 package struct FrameDecoder: Sendable {
     /// The frames that the state of the connection allows.
     package enum Mode: Equatable, Sendable {
-        /// The first frames sent by builds that do not encrypt.
-        case authenticationChallenge
-        case authenticationReply
         /// Each side's first frame if the cluster has a secret.
         case authenticationProof
         /// The dialler's first frame, or its first one after the proof: a Hello, JoinRequest or AddressRequest.
@@ -206,8 +192,6 @@ package struct FrameDecoder: Sendable {
 
     private func allows(_ type: MessageType) -> Bool {
         switch mode {
-        case .authenticationChallenge: type == .authenticationChallenge
-        case .authenticationReply: type == .authenticationReply
         case .authenticationProof: type == .authenticationProof
         case .hello: type == .hello || type == .joinRequest || type == .addressRequest
         case .addressReply: type == .addressReply

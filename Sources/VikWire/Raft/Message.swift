@@ -228,8 +228,6 @@ package enum MessageType: UInt8, Sendable, CaseIterable {
     case hello = 1
     case helloReply = 2
     /// Both sides prove that they know the cluster's secret before they send anything else.
-    case authenticationChallenge = 3
-    case authenticationReply = 4
     case authenticationProof = 5
     case voteRequest = 16
     case voteReply = 17

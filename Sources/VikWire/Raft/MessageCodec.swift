@@ -104,8 +104,7 @@ extension Message {
         case .peerReply: self = .peerReply(try PeerReply(from: &body))
         case .labelRequest: self = .labelRequest(try LabelRequest(from: &body))
         case .labelReply: self = .labelReply(try LabelReply(from: &body))
-        case .hello, .helloReply, .authenticationChallenge, .authenticationReply, .authenticationProof, .joinRequest,
-            .joinReply, .addressRequest, .addressReply:
+        case .hello, .helloReply, .authenticationProof, .joinRequest, .joinReply, .addressRequest, .addressReply:
             throw .unknown(field: "message type", value: UInt64(frame.type.rawValue))
         }
         guard body.readableBytes == 0 else { throw .invalid("bytes after the end of a message") }

@@ -252,6 +252,7 @@ extension ProcessTests {
             (["-peer-cert-file", "x"], "must be given together"),
             (["-peer-cert-file", "x", "-peer-key-file", "y"], "alone does not authenticate peers"),
             (["-accept-plain-peers", "any"], "without them no peer encrypts"),
+            (["-accept-plain-peers", "proved"], "remove the flag if every node has the secret"),
         ])
         func incompletePeerSecurityFlagsAreUsageErrors(flags: [String], sentence: String) throws {
             let run = try Finished(

@@ -41,8 +41,8 @@ enum WireProperties {
 
     private static func body(of type: MessageType) -> FuzzProperty {
         let samples: [[UInt8]] = frames.filter { $0.messageType == type }.map { Array(readableBytesOf: $0.body) }
-        // Decoding these only checks for a common version; the sender's version range is not kept.
-        let isCanonical: Bool = type != .joinRequest && type != .authenticationChallenge
+        // Decoding it only checks for a common version; the sender's version range is not kept.
+        let isCanonical: Bool = type != .joinRequest
         return FuzzProperty("body of \(type)", samples: samples, rejection: WireError.self) { input in
             let frame = ByteBuffer.frame(type, ByteBuffer(bytes: input))
             let again: ByteBuffer = try reencoded(frame)
@@ -55,8 +55,6 @@ enum WireProperties {
         let frame = try Frame(whole: bytes)
         var result = ByteBuffer()
         switch frame.type {
-        case .authenticationChallenge: FrameEncoder.write(try AuthenticationChallenge(from: frame), into: &result)
-        case .authenticationReply: FrameEncoder.write(try AuthenticationReply(from: frame), into: &result)
         case .authenticationProof: FrameEncoder.write(try AuthenticationProof(from: frame), into: &result)
         case .hello: FrameEncoder.write(hello: try Hello(from: frame), into: &result)
         case .helloReply: FrameEncoder.write(helloReply: try Hello(from: frame), into: &result)

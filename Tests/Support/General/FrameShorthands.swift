@@ -9,8 +9,6 @@ extension MessageType {
         case .addressReply: .addressReply
         case .helloReply: .helloReply
         case .joinReply: .joinReply
-        case .authenticationChallenge: .authenticationChallenge
-        case .authenticationReply: .authenticationReply
         case .authenticationProof: .authenticationProof
         default: .messages(channel!)
         }

@@ -180,14 +180,6 @@ extension Hello {
     package var answered: ByteBuffer { .framing { FrameEncoder.write(helloReply: self, into: &$0) } }
 }
 
-extension AuthenticationChallenge {
-    package var frame: ByteBuffer { .framing { FrameEncoder.write(self, into: &$0) } }
-}
-
-extension AuthenticationReply {
-    package var frame: ByteBuffer { .framing { FrameEncoder.write(self, into: &$0) } }
-}
-
 extension AuthenticationProof {
     package var frame: ByteBuffer { .framing { FrameEncoder.write(self, into: &$0) } }
 }

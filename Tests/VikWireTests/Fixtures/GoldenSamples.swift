@@ -94,14 +94,10 @@ enum GoldenSamples {
         .message(.snapshotReply(SnapshotReply(term: term, transfer: transfer, outcome: outcome)))
     }
 
-    private static let nonce = Array(UInt8(0x40)..<0x60)
-    private static let otherNonce = Array(UInt8(0x60)..<0x80)
     private static let proof = Array(UInt8(0xe0)...0xff)
 
     static let all: [(name: String, value: GoldenValue)] =
         [
-            ("challenge", .challenge(AuthenticationChallenge(nonce: nonce))),
-            ("authentication-reply", .authenticationReply(AuthenticationReply(nonce: otherNonce, proof: proof))),
             ("proof", .proof(AuthenticationProof(proof: proof))),
             (
                 "hello-empty",

@@ -7,8 +7,8 @@ import VikWire
 /// Decodes the bytes that earlier builds sent and stored; see `Tests/Fixtures/README.md`.
 @Suite("Frames and payloads of every protocol so far")
 struct GoldenTests {
-    /// Values that this build encodes differently from version 1, each with the reason. It still decodes them.
-    private static let writtenAnew = ["challenge": "this build speaks later versions too"]
+    /// Frames whose types are reserved.
+    private static let retired = ["challenge", "authentication-reply"]
 
     /// Values that this build no longer decodes, each with the reason why no node of version 1 can have sent it.
     private static let rejected: [String: String] = [
@@ -23,16 +23,18 @@ struct GoldenTests {
     ].map(Fixtures.folder).flatMap(GoldenFile.read)
 
     @Test func theFileHasAllOfThem() {
-        #expect(Self.golden.map(\.name) == GoldenSamples.all.map(\.name))
-        #expect(Set(Self.writtenAnew.keys).isSubset(of: Self.golden.map(\.name)))
+        #expect(Self.golden.map(\.name) == Self.retired + GoldenSamples.all.map(\.name))
+    }
+
+    @Test(arguments: retired) func reservedFrameTypesAreRejected(_ name: String) throws {
+        var bytes = try #require(Self.golden.first { $0.name == name }).bytes
+        #expect(throws: WireError.self) { try FrameDecoder(mode: .hello).next(from: &bytes) }
     }
 
     @Test func everyTypeOfMessageIsThere() {
         var types: Set<MessageType> = []
         for (_, value) in GoldenSamples.all {
             switch value {
-            case .challenge: types.insert(.authenticationChallenge)
-            case .authenticationReply: types.insert(.authenticationReply)
             case .proof: types.insert(.authenticationProof)
             case .hello: types.insert(.hello)
             case .helloReply: types.insert(.helloReply)
@@ -80,7 +82,7 @@ struct GoldenTests {
         #expect(decoded == value)
         let expected = Self.withCurrentNames(golden.description)
         #expect(Self.withoutLaterFields(decoded.description) == Self.withoutLaterFields(expected))
-        #expect((value.encoded() == golden.bytes) == (Self.writtenAnew[name] == nil))
+        #expect(value.encoded() == golden.bytes)
         #expect(try value.decoded(value.encoded()) == value)
     }
 

@@ -8,8 +8,6 @@ enum GoldenValue: Equatable {
         case delete([UInt8])
     }
 
-    case challenge(AuthenticationChallenge)
-    case authenticationReply(AuthenticationReply)
     case proof(AuthenticationProof)
     case hello(Hello)
     case helloReply(Hello)
@@ -27,8 +25,6 @@ enum GoldenValue: Equatable {
     func encoded() -> ByteBuffer {
         var buffer = ByteBuffer()
         switch self {
-        case .challenge(let challenge): FrameEncoder.write(challenge, into: &buffer)
-        case .authenticationReply(let reply): FrameEncoder.write(reply, into: &buffer)
         case .proof(let proof): FrameEncoder.write(proof, into: &buffer)
         case .hello(let hello): FrameEncoder.write(hello: hello, into: &buffer)
         case .helloReply(let hello): FrameEncoder.write(helloReply: hello, into: &buffer)
@@ -61,9 +57,6 @@ enum GoldenValue: Equatable {
             return frame
         }
         switch self {
-        case .challenge: return .challenge(try AuthenticationChallenge(from: try frame(.authenticationChallenge)))
-        case .authenticationReply:
-            return .authenticationReply(try AuthenticationReply(from: try frame(.authenticationReply)))
         case .proof: return .proof(try AuthenticationProof(from: try frame(.authenticationProof)))
         case .hello: return .hello(try Hello(from: try frame(.hello)))
         case .helloReply: return .helloReply(try Hello(from: try frame(.helloReply)))
@@ -92,9 +85,6 @@ enum GoldenValue: Equatable {
 extension GoldenValue: CustomStringConvertible {
     var description: String {
         switch self {
-        case .challenge(let challenge): "challenge, nonce \(hex(challenge.nonce))"
-        case .authenticationReply(let reply):
-            "authentication reply, nonce \(hex(reply.nonce)), proof \(hex(reply.proof))"
         case .proof(let proof): "proof \(hex(proof.proof))"
         case .hello(let hello): "hello, " + describe(hello)
         case .helloReply(let hello): "hello in answer, " + describe(hello)

@@ -12,12 +12,9 @@ package struct ClusterSecret: Sendable {
     }
 
     private let key: [UInt8]
-    /// The undecoded line from the file, which earlier builds use as the key.
-    private let line: [UInt8]
 
-    package init(key: [UInt8], line: [UInt8] = []) {
+    package init(key: [UInt8]) {
         self.key = key
-        self.line = line
     }
 
     /// A proof of knowledge of the secret, bound to the connection whose sides have these certificates.
@@ -57,17 +54,6 @@ package struct ClusterSecret: Sendable {
     }
 }
 
-/// The proofs used by earlier builds, computed over both sides' nonces. They can be relayed to other nodes.
-extension ClusterSecret {
-    package func proof(of prover: Prover, dialler: [UInt8], acceptor: [UInt8]) -> [UInt8] {
-        Self.code(Array("\(prover.rawValue) 1".utf8) + dialler + acceptor, key: line)
-    }
-
-    package func accepts(_ proof: [UInt8], of prover: Prover, dialler: [UInt8], acceptor: [UInt8]) -> Bool {
-        Self.areSame(proof, self.proof(of: prover, dialler: dialler, acceptor: acceptor))
-    }
-}
-
 extension ClusterSecret: CustomStringConvertible, CustomDebugStringConvertible, CustomReflectable {
     package var description: String { "a cluster's secret" }
     package var debugDescription: String { description }
@@ -96,7 +82,7 @@ extension ClusterSecret {
             guard Set(bytes).count >= minDifferentBytes else { throw .guessable(line: number) }
             guard known.insert(bytes).inserted else { throw .repeated(line: number) }
             guard secrets.count < maxCount else { throw .tooMany }
-            secrets.append(ClusterSecret(key: bytes, line: Array(line)))
+            secrets.append(ClusterSecret(key: bytes))
         }
         guard !secrets.isEmpty else { throw .missing }
         return secrets

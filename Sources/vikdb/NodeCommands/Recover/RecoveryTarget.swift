@@ -151,7 +151,7 @@ struct RecoveryTarget {
 
     private func transportOptions() throws(CommandFailure) -> TransportOptions {
         var options = TransportOptions(seed: .random(in: .min ... .max))
-        options.plainPeers = flags?.security.acceptPlainPeers
+        options.acceptsPlainPeers = flags?.security.acceptsPlainPeers == true
         do throws(StartError) {
             options.credentials = try flags?.peerCredentials()
         } catch {

@@ -78,11 +78,11 @@ extension FlagValues {
         return text == "on"
     }
 
-    static func plainPeers(_ text: String) throws -> PlainPeers {
-        guard let peers = PlainPeers(rawValue: text.lowercased()) else {
-            throw ValidationError("expected proved or any")
+    static func plainPeers(_ text: String) throws -> Bool {
+        guard text.lowercased() == "any" else {
+            throw ValidationError("expected any, which opens the port; remove the flag if every node has the secret")
         }
-        return peers
+        return true
     }
 
     static func compression(_ text: String) throws -> BlockCompression {

@@ -114,7 +114,7 @@ extension Flags {
         }
         var settings = NodeSettings.Replication(nodeName: nodeID, start: start)
         settings.credentials = credentials
-        settings.plainPeers = security.acceptPlainPeers
+        settings.acceptsPlainPeers = security.acceptsPlainPeers
         if let changes = replication.newAddresses { settings.addressChanges = changes }
         return settings
     }

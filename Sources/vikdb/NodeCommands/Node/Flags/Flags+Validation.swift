@@ -64,19 +64,16 @@ extension Flags {
     }
 
     private func validatePlainPeers() throws {
-        if security.acceptPlainPeers != nil, main.clusterSecretFile == nil, security.peerCAFile == nil {
+        if security.acceptsPlainPeers, main.clusterSecretFile == nil, security.peerCAFile == nil {
             throw ValidationError(
                 "-accept-plain-peers needs -cluster-secret-file or -peer-ca-file: without them no peer encrypts")
-        }
-        if security.acceptPlainPeers == .proved, main.clusterSecretFile == nil {
-            throw ValidationError("-accept-plain-peers proved needs -cluster-secret-file, to check the peers' proofs")
         }
         guard security.requireSecurePeers, main.nodeID != nil else { return }
         if main.clusterSecretFile == nil, security.peerCAFile == nil {
             throw ValidationError(
                 "-require-secure-peers needs -cluster-secret-file or -peer-ca-file: vikdb secret prints a secret")
         }
-        if security.acceptPlainPeers != nil {
+        if security.acceptsPlainPeers {
             throw ValidationError("-require-secure-peers and -accept-plain-peers contradict each other")
         }
     }

@@ -71,10 +71,7 @@ struct SecurityFlags: ParsableArguments {
 
     @Option(
         name: .both("accept-plain-peers"),
-        help: .value(
-            "proved|any",
-            "Accept unencrypted peers while enabling encryption. \"proved\" accepts peers that prove they know "
-                + "the secret, as earlier releases do; \"any\" accepts all."),
+        help: .value("any", "Accept unencrypted peers while enabling encryption."),
         transform: FlagValues.plainPeers)
-    var acceptPlainPeers: PlainPeers?
+    var acceptsPlainPeers: Bool = false
 }

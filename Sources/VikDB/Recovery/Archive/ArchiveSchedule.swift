@@ -18,7 +18,7 @@ struct ArchiveSchedule {
         case list(ClusterID)
         /// - isLast: whether it began after the archiver was asked to stop.
         case fetch(after: LogIndex, isLast: Bool)
-        case store(EntryRun, inDailyFolder: Bool)
+        case store(EntryRun)
         /// Look up the files, and send the report if they are there.
         ///
         /// - isRepeat: it is then sent only if another archiver has withdrawn the reports.
@@ -247,7 +247,7 @@ struct ArchiveSchedule {
     /// The step that stores the sealed run, if there is one.
     private func nextRun(at now: Duration) -> Step? {
         guard let stream, let run = stream.sealed, pauses.storing.allowsAttempt(at: now) else { return nil }
-        return .store(run, inDailyFolder: stream.usesDailyFolders)
+        return .store(run)
     }
 
     /// Handles the result of ``Step/locate``: a page that ends where the cluster's log does.

@@ -47,8 +47,6 @@ struct ArchiveStream {
     private var lastWrite: LogIndex = 0
     /// The checksum of the last entry that was fetched; nil until one is known.
     private var checksum: UInt32?
-    /// The first known entry that builds from before daily folders cannot replay.
-    private var firstModernEntry: LogIndex = .max
     /// The latest reading of the cluster's wall clock, from a label or a backup.
     private(set) var clusterTime: UnixTime?
 
@@ -62,8 +60,6 @@ struct ArchiveStream {
         backup = summary.backups.last.map { NeededFile(file: $0, size: nil) }
         clusterTime = summary.clusterTime
         guard let newestRun = summary.newestRuns.first else { return }
-        // An archive that already has daily folders keeps using them.
-        if newestRun.day != nil { firstModernEntry = 0 }
         guard newestRun.last.index == listedEnd else { return }
         recentRuns = [NeededFile(file: newestRun, size: nil)]
         // A run is stored for the sake of a write, unless it leads to a backup.
@@ -86,10 +82,6 @@ struct ArchiveStream {
     var hasBufferedWrites: Bool { !buffer.isEmpty && lastWrite > buffer.previous.index }
     /// The entries before a backup connect it to the earlier ones, even if none of them is a write.
     var bufferLeadsToBackup: Bool { buffer.previous.index < backupIndex && backupIndex <= buffer.last.index }
-
-    /// Earlier builds see no files in daily folders, and would restore an older state without a word. So those folders
-    /// are used only after an entry at which such a build stops.
-    var usesDailyFolders: Bool { stored >= firstModernEntry }
 
     /// The files whose loss would most likely show that the archive has vanished or was rolled back.
     var filesToCheck: [NeededFile] {
@@ -116,9 +108,6 @@ struct ArchiveStream {
             if entry.index == page.last.index { checksum = entry.checksum }
             if entry.needsBackup { lastWrite = max(lastWrite, entry.index) }
             if let time = entry.timeLabel { clusterTime = time }
-            if entry.kind == .archive, ArchiveCommand.level(of: entry.payload) >= .backupReports {
-                firstModernEntry = min(firstModernEntry, entry.index)
-            }
         }
     }
 

@@ -123,8 +123,8 @@ package final class Archiver: Sendable {
             try record(in: generation) { schedule throws(ArchiveError) in
                 try schedule.fetched(result?.page, newest: result?.newest ?? 0, isLast: isLast, at: now)
             }
-        case .store(let run, let inDailyFolder):
-            let stored = try store(run, inDailyFolder: inDailyFolder)
+        case .store(let run):
+            let stored = try store(run)
             record(in: generation) { $0.stored(stored) }
         case .check(let files, let report, let isRepeat):
             guard try inspector.areComplete(files) else { return startRepair(in: generation) }
@@ -166,10 +166,10 @@ package final class Archiver: Sendable {
         if hasGap, let end = summary.periods.last?.last { notify(.gap(after: end.index)) }
     }
 
-    private func store(_ run: EntryRun, inDailyFolder: Bool) throws(ArchiveError) -> NeededFile {
+    private func store(_ run: EntryRun) throws(ArchiveError) -> NeededFile {
         var bytes = ByteBuffer()
         run.write(into: &bytes, compresses: true)
-        let file = ArchiveFile(run, day: inDailyFolder ? clock().wall : nil, nonce: nonce)
+        let file = ArchiveFile(run, day: clock().wall, nonce: nonce)
         let size = bytes.readableBytes
         // The first call returns the whole file, and the second an empty buffer, which ends it.
         try storage.create(file.path) { exchange(&bytes, with: ByteBuffer()) }

@@ -96,24 +96,11 @@ package struct ValueHead: Equatable {
         value.count == Entry.authorBytes ? TokenID(rawValue: value.loadUnaligned(as: UInt64.self).bigEndian) : nil
     }
 
-    /// The oldest table format that can hold this value's head, judged by its number of fields and its lease.
     @inline(__always)
-    static func tableVersion(of stored: UnsafeRawBufferPointer) -> UInt32 {
+    static func hasEtcdVersion(_ stored: UnsafeRawBufferPointer) -> Bool {
         // A merge copies a damaged head as it is.
-        guard let length = stored.first.map(Int.init), length < stored.count else {
-            return TableFooter.versionWithHeads
-        }
-        let fieldCount = length / fieldBytes
-        // Every head has the fields `created` and `writes`.
-        if fieldCount <= 2 { return TableFooter.versionWithHeads }
-        if stored[thirdField] == Tag.etcdVersion.rawValue { return TableFooter.versionWithEtcdVersions }
-        let lastField = 1 + (fieldCount - 1) * fieldBytes
-        if stored[lastField] == Tag.author.rawValue { return TableFooter.versionWithHistory }
-        guard fieldCount == 3 else { return TableFooter.versionWithCounters }
-        // The third field is a deadline or a lease. Only an etcd id that a client has chosen can exceed every index.
-        let number = stored.loadUnaligned(fromByteOffset: lastField + 1, as: UInt64.self).bigEndian
-        let isLargeLeaseID = number > WireLimits.maxIndex.rawValue
-        return isLargeLeaseID ? TableFooter.versionWithLeaseIDs : TableFooter.versionWithLifetimes
+        guard let length = stored.first.map(Int.init), length < stored.count else { return false }
+        return length > thirdField && stored[thirdField] == Tag.etcdVersion.rawValue
     }
 
     /// The bytes after the head of a stored value; none if the head is cut off.

@@ -184,26 +184,6 @@ package enum ClusterRecord: Equatable {
         }
     }
 
-    /// The lowest level at which the record with this internal key and value can exist.
-    static func level(ofKey key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) -> Level {
-        switch Tag(rawValue: key[1]) {
-        case .firstRun: IdempotencyRecord(value)?.level ?? .idempotencyKeys
-        case .configuration: .first
-        case .ownedFirstRun, .ownedIdempotencyKey, .idempotencyShare, .tokenPolicy: .tokens
-        case .token: Token(name: "", value)?.rights.level ?? .tokens
-        case .deletedToken, .historyCutoffs, .timeLabel, .labelRange: .history
-        case .archivedIndex: value.count > ArchiveRecord.indexBytes ? .backupReports : .archive
-        case .labelRuns: .labelRuns
-        case .leaseOffset: .leaseIDs
-        case .lease where value.count == LeaseRecord.maxBytes: .leaseIDs
-        case .lease where value.count > LeaseRecord.ownerlessBytes: .tokens
-        case .idempotencyKey where RememberedKey.hasOwner(value): .tokens
-        case .deadline where key[2 + MemoryLayout<UInt64>.size] == Deadline.idempotencyKind: .idempotencyKeys
-        case .deadline, .leasedKey, .lease, .clock: .lifetimes
-        case .idempotencyKey, .idempotencyMemory, nil: .idempotencyKeys
-        }
-    }
-
     /// The lower bound of the keys of all deadlines at or after `time`.
     static func deadlines(from time: ClusterTime = .start) -> [UInt8] {
         key(.deadline, time)

@@ -26,13 +26,8 @@ enum RecordFormat {
         return record == .configuration ? .configuration : .other
     }
 
-    /// The lowest level at which the record or the effects with this internal key and value can exist.
-    static func level(ofKey key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) -> Level {
-        switch KeySpace(rawValue: key[0]) {
-        case .system: ClusterRecord.level(ofKey: key, value)
-        case .effects: TransactionEffects.level(of: value)
-        case .user, nil: .first
-        }
+    static func effectsHaveEtcdVersions(_ stored: UnsafeRawBufferPointer) -> Bool {
+        stored.first == TransactionEffects.layoutWithEtcdVersions
     }
 
     /// What a flush or a merge writes in place of this internal key's value on a full disk; nil if it keeps the value.

@@ -36,34 +36,13 @@ package struct BlockHandle: Equatable {
 ///     52     8    magic "VIKTABLE"
 package struct TableFooter: Equatable {
     static let encodedBytes = 60
-    /// The version of tables that every build can read.
-    static let plainVersion: UInt32 = 2
-    /// The version of tables with value heads or transaction effects.
-    static let versionWithHeads: UInt32 = 3
-    /// The version of tables with expiring keys, or with the records that support them.
-    static let versionWithLifetimes: UInt32 = 4
-    /// The version of tables with idempotency key records.
-    static let versionWithIdempotencyKeys: UInt32 = 5
-    /// The version of tables in which such records have a SHA-256 digest, or with trimmed effects.
-    static let versionWithDigests: UInt32 = 6
-    /// The version of tables with touched keys, effects with metadata, or stored results of increments and touches.
-    static let versionWithCounters: UInt32 = 7
-    /// The version of tables with tokens, or with leases or idempotency keys that belong to one.
-    static let versionWithTokens: UInt32 = 8
-    /// The version of tables with the offset of lease ids, or with an etcd id that differs from its lease's id.
-    static let versionWithLeaseIDs: UInt32 = 9
-    /// The version of history tables, and of tables with authors, time labels or other records of history.
+    static let oldestVersion: UInt32 = 2
+    /// No table of an earlier version holds history.
     static let versionWithHistory: UInt32 = 10
-    /// The version of tables with the archived index, or with a token that may take backups.
-    static let versionWithArchive: UInt32 = 11
-    /// The version of tables with the runs of time labels.
-    static let versionWithLabelRuns: UInt32 = 12
-    /// The version of tables with an archiver's report on its newest full backup.
-    static let versionWithBackupReports: UInt32 = 13
-    /// The version of tables with an explicit etcd version in a value's head or in effects.
-    static let versionWithEtcdVersions: UInt32 = 14
-    /// The newest version.
-    package static let version = versionWithEtcdVersions
+    /// What is written, so that a cluster which holds its level can go back to the last release.
+    static let releasedVersion: UInt32 = 13
+    /// The newest version, for tables with an explicit etcd version in a value's head or in effects.
+    package static let version: UInt32 = 14
     private static let checksummedBytes = 48
     package static let magic: UInt64 = 0x5649_4b54_4142_4c45
 
@@ -79,25 +58,6 @@ package struct TableFooter: Equatable {
         self.properties = properties
         self.fileNumber = fileNumber
         self.version = version
-    }
-
-    /// The oldest version that can hold the records and effects that `level` introduced.
-    static func version(for level: Level) -> UInt32 {
-        switch level {
-        case .first: plainVersion
-        case .transactions: versionWithHeads
-        case .lifetimes: versionWithLifetimes
-        case .idempotencyKeys: versionWithIdempotencyKeys
-        case .cleanup: versionWithDigests
-        case .counters: versionWithCounters
-        case .tokens: versionWithTokens
-        case .leaseIDs: versionWithLeaseIDs
-        case .history: versionWithHistory
-        case .archive: versionWithArchive
-        case .labelRuns: versionWithLabelRuns
-        case .backupReports: versionWithBackupReports
-        case .safeDefaults: versionWithEtcdVersions
-        }
     }
 
     func write(into buffer: inout ByteBuffer) {
@@ -127,7 +87,7 @@ package struct TableFooter: Equatable {
         guard found == Checksum.crc32(checksummed) else {
             throw .corrupt(path: path, offset: offset, reason: "the footer does not match its checksum")
         }
-        guard (Self.plainVersion...Self.version).contains(version) else {
+        guard (Self.oldestVersion...Self.version).contains(version) else {
             throw .incompatible(path: path, reason: "table version \(version), this build knows \(Self.version)")
         }
         index = BlockHandle(offset: indexOffset, length: indexLength)

@@ -33,7 +33,7 @@ final class TableWriter {
     /// Hashes of all stems, for the filter.
     @exclusivity(unchecked) private var hashes: [UInt64] = []
     @exclusivity(unchecked) private var properties = TableProperties()
-    @exclusivity(unchecked) private var version = TableFooter.plainVersion
+    @exclusivity(unchecked) private var version = TableFooter.releasedVersion
     private var smallest: [UInt8] = []
     @exclusivity(unchecked) private var output = ByteBuffer()
     /// Offset in the file at which `output` begins.
@@ -41,7 +41,6 @@ final class TableWriter {
 
     init(file: any File, number: UInt64, options: EngineOptions, isHistory: Bool) {
         self.isHistory = isHistory
-        if isHistory { version = TableFooter.versionWithHistory }
         self.file = file
         self.number = number
         minBlockBytes = options.blockBytes
@@ -84,20 +83,14 @@ final class TableWriter {
         if isNewKey { hashes.append(Hash64.hash(stem)) }
         data.add(key, value)
         properties.add(key, value)
-        noteVersion(key, value)
+        if Self.hasEtcdVersion(key, value) { version = TableFooter.version }
         if data.bytes >= blockBytes { try finishDataBlock() }
     }
 
-    /// A table uses the oldest format version that can represent its contents.
     @inline(__always)
-    private func noteVersion(_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) {
-        if InternalKey.hasHead(key) {
-            version = max(version, ValueHead.tableVersion(of: value))
-        } else if InternalKey.isDelete(key), !value.isEmpty {
-            version = max(version, TableFooter.versionWithHistory)
-        } else if key[0] != KeySpace.user.rawValue {
-            version = max(version, TableFooter.version(for: RecordFormat.level(ofKey: key, value)))
-        }
+    private static func hasEtcdVersion(_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) -> Bool {
+        if InternalKey.hasHead(key) { return ValueHead.hasEtcdVersion(value) }
+        return key[0] == KeySpace.effects.rawValue && RecordFormat.effectsHaveEtcdVersions(value)
     }
 
     /// Writes the rest of the table and makes it durable. Its name is not durable until the directory is synced.

@@ -17,13 +17,6 @@ package struct IdempotencyRecord: Equatable {
         digest = key.fingerprint?.digest
     }
 
-    /// The lowest level at which this record can exist.
-    var level: Level {
-        if decision.outcome == .leaseForbidden { return .tokens }
-        if decision.needsCounters { return .counters }
-        return digest == nil ? .idempotencyKeys : .cleanup
-    }
-
     /// The decision for a later write with the same key. Across an upgrade, only the checksums can be compared.
     func replay(for key: IdempotencyKey) -> Decision {
         var replay = decision

@@ -21,7 +21,7 @@ package struct TransactionEffects: Equatable {
     private static let layout: UInt8 = 1
     private static let layoutWithMetadata: UInt8 = 3
     private static let layoutWithEtcdIDs: UInt8 = 4
-    private static let layoutWithEtcdVersions: UInt8 = 5
+    static let layoutWithEtcdVersions: UInt8 = 5
 
     private enum ExpiryKind: UInt8 {
         case never = 0
@@ -32,17 +32,6 @@ package struct TransactionEffects: Equatable {
     /// Replaces a record of at least ``largeBytes`` on a full disk. Watchers cannot resume before its entry.
     package static let trimmed: [UInt8] = [2]
     static let largeBytes = 1_024
-
-    /// The lowest level at which this record can exist.
-    static func level(of stored: UnsafeRawBufferPointer) -> Level {
-        switch stored.first {
-        case layout: .transactions
-        case trimmed[0]: .cleanup
-        case layoutWithEtcdIDs: .leaseIDs
-        case layoutWithEtcdVersions: .safeDefaults
-        default: .counters
-        }
-    }
 
     package var outcome = Decision.Outcome.then
     /// The keys of each range that was deleted.

@@ -10,8 +10,8 @@ import VikCommandLine
     private struct Cluster {
         var size = 3
         var learners: Set<Int> = []
-        /// Nodes of a version that does not report links.
-        var old: Set<Int> = []
+        /// Nodes that report no links, as while they wait to be added.
+        var withoutLinks: Set<Int> = []
         var hasMembers = true
         /// Additional fields of some nodes' reports.
         var fields: [Int: [String: Any]] = [:]
@@ -40,7 +40,7 @@ import VikCommandLine
                 "replication": true, "node_id": "n\(node)", "commit_index": hasMembers ? 5 : 0,
             ]
             status["members"] = hasMembers ? (1...size).map(member) : []
-            if !old.contains(node) {
+            if !withoutLinks.contains(node) {
                 status["member_id"] = "\(node)"
                 status["peers"] = (1...size).filter { $0 != node }.map { peer($0, of: node) }
             }
@@ -211,22 +211,9 @@ import VikCommandLine
                 == "n3 cannot reach n2 at host2:1 (timeout). Losing n1 would stop the cluster.")
     }
 
-    @Test func linksOfOldNodesAreKnownOnlyFromTheOtherEnd() throws {
-        var cluster = Cluster()
-        cluster.old = [2, 3]
-        cluster.block(3, 2)
-        let map = try cluster.map()
-        #expect(map.problems == [] && !map.isComplete)
-        #expect(map.notes == [2, 3].map { "n\($0) runs an earlier version, which does not report its links." })
-        cluster.block(2, 1)
-        #expect(
-            try cluster.map().problems == ["n2 cannot reach n1 at host1:1 (unheard). Losing n3 would stop the cluster."]
-        )
-    }
-
     @Test func reportIsFetchedOverALinkThatIsKnownToWork() throws {
         var cluster = Cluster()
-        cluster.old = [1]
+        cluster.withoutLinks = [1]
         #expect(try cluster.map(from: 1, 2).relays.map(\.relay) == ["n2"])
         #expect(try cluster.map(from: 1).relays.map(\.relay) == ["n1", "n1"])
     }
@@ -240,13 +227,6 @@ import VikCommandLine
         cluster.fields[3] = ["stale": true, "trouble": "the node hangs"]
         let map = try cluster.map()
         #expect(map.problems == ["n3: the node hangs"] && map.notes == [] && !map.isComplete)
-    }
-
-    @Test func nodeThatOnlyOldNodesMissMayBeDown() throws {
-        var cluster = Cluster()
-        cluster.old = [1, 2]
-        let map = try cluster.map(from: 1, 2)
-        #expect(map.problems == ["n3 does not report its status: it is down, or cannot be reached."])
     }
 
     @Test func foundersGoByTheirAddressesBeforeTheFirstElection() throws {
@@ -271,14 +251,14 @@ import VikCommandLine
     @Test func nodeThatWaitsToBeAddedProvesNothing() throws {
         var cluster = Cluster()
         cluster.hasMembers = false
-        cluster.old = [3]
+        cluster.withoutLinks = [3]
         let map = try cluster.map(from: 3)
         #expect(map.problems == ["n3 is not a member, so it has no links to check."] && !map.isComplete)
     }
 
     @Test func membersThatWaitToJoinDoNotCountTowardsAMajority() throws {
         var cluster = Cluster()
-        cluster.old = [2, 3]
+        cluster.withoutLinks = [2, 3]
         for node in [2, 3] {
             cluster.isolate(node, "refused")
             cluster.fields[node] = ["members": [String]()]

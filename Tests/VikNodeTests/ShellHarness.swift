@@ -276,7 +276,7 @@ final class ShellHarness {
 
     func connect(
         _ number: Int, nodeName: String? = nil, state: StoreState = .empty, clusterID: ClusterID = .zero,
-        features: HelloFeatures = [], version: UInt16 = Hello.currentVersion
+        features: HelloFeatures = .required, version: UInt16 = Hello.currentVersion
     ) {
         handle(
             .peer(
@@ -290,7 +290,7 @@ final class ShellHarness {
 
     func hello(
         of number: Int, nodeName: String? = nil, state: StoreState = .empty, clusterID: ClusterID = .zero,
-        features: HelloFeatures = [], version: UInt16 = Hello.currentVersion
+        features: HelloFeatures = .required, version: UInt16 = Hello.currentVersion
     ) -> Hello {
         let sender = Hello.Sender(
             member: Self.member(number), store: Self.store(number), nodeName: nodeName ?? "node\(number)",

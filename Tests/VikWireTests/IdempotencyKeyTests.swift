@@ -26,26 +26,23 @@ import VikWire
         }
     }
 
-    @Test func aFingerprintIsDroppedBelowLevel5() throws {
+    @Test func aFingerprintNeedsLevel5() throws {
         let plain = Self.transaction.encoded()
         let key = IdempotencyKey("k", fingerprinting: plain, continuation: [7])
         let proposal = Proposal(.transaction, key.marking(plain))
         #expect(try Transaction(from: proposal.payload).idempotencyKey == key)
-        #expect(proposal.level == .cleanup && proposal.lowered(to: .cleanup).payload == proposal.payload)
-        #expect(proposal.lowered(to: .idempotencyKeys).payload == Self.marked(Array("k".utf8)).encoded())
-        #expect(Level.idempotencyKeys.allows(proposal) && !Level.lifetimes.allows(proposal))
+        #expect(proposal.level == .cleanup)
         for count in 0..<proposal.payload.readableBytes {
             #expect(throws: WireError.self) { try Transaction(from: proposal.payload.getSlice(at: 0, length: count)!) }
         }
     }
 
     @Test(arguments: [LeaseCommand.grant(ttl: .seconds(1)), .end(7)])
-    func aLeaseCommandLosesItsKeyBelowLevel5(command: LeaseCommand) throws {
+    func aLeaseCommandCarriesItsKey(command: LeaseCommand) throws {
         let key = IdempotencyKey("k", fingerprinting: command.encoded())
         let proposal = Proposal(.lease, key.marking(command.encoded()))
         #expect(try LeaseCommand(from: proposal.payload) == command)
         #expect(try LeaseCommand.idempotencyKey(in: proposal.payload) == key)
-        #expect(proposal.lowered(to: .lifetimes).payload == command.encoded() && Level.lifetimes.allows(proposal))
     }
 
     @Test func aRenewalCannotHaveAKey() {

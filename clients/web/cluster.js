@@ -70,8 +70,7 @@ function withLeader(members, status) {
                 // A new leader assumes that a member lacks the whole log until the member reports otherwise.
                 lag: known.match_index > 0 ? known.lag : undefined,
                 contact: known.last_contact_ms,
-                // Version 0.2 does not report `silent_ms` for a member that it has never heard from.
-                silence: known.silent_ms ?? known.last_contact_ms,
+                silence: known.silent_ms,
                 snapshot: known.snapshot_percent,
             });
         }),

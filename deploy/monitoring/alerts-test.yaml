@@ -240,27 +240,6 @@ tests:
           - labels: ALERTS{alertname="VikDBNoFaultTolerance",alertstate="firing",severity="page"}
             value: 1
 
-  - name: nodes of version 0.2, which do not report who votes; two of five are missing
-    interval: 1m
-    input_series:
-      - series: vikdb_follower_last_contact_seconds{instance="a",node_id="b"}
-        values: 0.04x60
-      - series: vikdb_follower_last_contact_seconds{instance="a",node_id="c"}
-        values: 0.04x60
-      - series: vikdb_follower_last_contact_seconds{instance="a",node_id="d"}
-        values: 40+60x60
-      - series: vikdb_follower_last_contact_seconds{instance="a",node_id="e"}
-        values: 0.04x19 40+60x40
-    promql_expr_test:
-      - expr: ALERTS{alertname="VikDBNoFaultTolerance"}
-        eval_time: 18m
-        exp_samples: []
-      - expr: ALERTS{alertname="VikDBNoFaultTolerance"}
-        eval_time: 40m
-        exp_samples:
-          - labels: ALERTS{alertname="VikDBNoFaultTolerance",alertstate="firing",severity="page"}
-            value: 1
-
   # A hung leader keeps reporting its followers' last known state.
   - name: the leader of three nodes hangs, and another one takes over
     interval: 1m

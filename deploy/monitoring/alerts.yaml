@@ -53,7 +53,7 @@ groups:
           runbook: 'docs/runbook.md, "Fatal errors"'
 
       # Only the leader knows its followers. A cluster tolerates the loss of half its voting followers, rounded down.
-      # Learners do not count, but version 0.2 does not report which followers are learners.
+      # Learners do not count.
       - alert: VikDBNoFaultTolerance
         expr: |
           count by (cluster) (vikdb_follower_last_contact_seconds > 5 unless vikdb_follower_is_voter == 0)

@@ -33,8 +33,6 @@ struct WatchReader: Sendable {
     private var cluster: String?
     /// Whether any node has accepted this watch. From then on, the client's timeout no longer applies.
     private var hasBegun = false
-    /// Whether the node of the current stream has accepted ``progressInterval``.
-    private var hasFrequentProgress: Bool = false
     private var backoff: Backoff
     /// How many streams in a row their nodes have ended before any change or progress.
     private var fruitlessStreams: Int = 0
@@ -123,7 +121,7 @@ struct WatchReader: Sendable {
             searched = received.readableBytes
             guard searched <= NodeConnection.maxBodyBytes else { throw .unexpectedResponse() }
             // A node may pause while it lists the state, which could not be resumed.
-            let limit = hasFrequentProgress && position != nil ? Self.shortSilence : Self.longSilence
+            let limit = position != nil ? Self.shortSilence : Self.longSilence
             guard var piece = try? await connection?.nextPiece(limit) else { return nil }
             if searched == 0 {
                 received = piece
@@ -224,18 +222,7 @@ struct WatchReader: Sendable {
         var path = "/kv/watch?" + query
         if let position { path += "&since=\(position)" }
         if wantsState { path += "&initial=true" }
-        do throws(StreamFailure) {
-            try await open(path + "&progress=\(Self.progressInterval.components.seconds)", limit)
-            hasFrequentProgress = true
-        } catch {
-            // Nodes before 0.6.0 reject the parameter. Any other mistake is reported again without it.
-            guard case .rejected(let response) = error, response.status == 400 else { throw error }
-            try await open(path, limit)
-            hasFrequentProgress = false
-        }
-    }
-
-    private mutating func open(_ path: String, _ limit: WaitLimit) async throws(StreamFailure) {
+        path += "&progress=\(Self.progressInterval.components.seconds)"
         let route = ProxyRoute.label(turn: turn, endpointCount: endpoints.count)
         let stream = try await dialer.openStream(
             path, at: endpoints[current], route: route, connectLimit: limit, responseLimit: limit)

@@ -62,12 +62,7 @@ package struct ClusterSurvey: Sendable {
             return "\(names[0]) and \(names[1]) belong to different clusters, each with its own data. Check the "
                 + "addresses, and each node's -node-id and -cluster; see docs/disaster-recovery.md."
         }
-        // Nodes before version 0.7 do not name their cluster.
-        let leaders = direct.filter { $0.report.isLeader == true }
-        guard let unnamed = leaders.first(where: { $0.report.cluster == nil }),
-            let other = leaders.first(where: { $0.report.nodeId != unnamed.report.nodeId })
-        else { return nil }
-        return "\(unnamed.endpoint) and \(other.endpoint) each lead; if that lasts, their clusters differ."
+        return nil
     }
 
     private var errors: [(endpoint: APITarget, error: VikError)] {

@@ -12,12 +12,7 @@ extension LinkMap {
     }
 
     /// What could not be checked, although nothing is known to be wrong with it.
-    package var notes: [String] {
-        let running = nodes.filter { !isDown($0) }
-        let old = running.filter { $0.report != nil && $0.report?.currentPeers == nil && $0.report?.trouble == nil }
-        return old.map { "\($0.label) runs an earlier version, which does not report its links." }
-            + (hasOnlyOutsiders ? [] : outsiderSentences)
-    }
+    package var notes: [String] { hasOnlyOutsiders ? [] : outsiderSentences }
 
     private var outsiderSentences: [String] { outsiders.map { "\($0) is not a member, so it has no links to check." } }
 

@@ -10,7 +10,7 @@ package struct NodeReport: Decodable, Sendable {
         /// Only the leader reports these fields, and only for the other members.
         package let matchIndex: UInt64?
         package let lag: UInt64?
-        /// How long the member has been silent, capped at the time since this leader's election. Version 0.2 omits it.
+        /// How long the member has been silent, capped at the time since this leader's election.
         package let silentMs: UInt64?
         package let lastContactMs: UInt64?
         package let snapshotPercent: Int?
@@ -52,7 +52,7 @@ package struct NodeReport: Decodable, Sendable {
     package let nodeId: String?
     package let warnings: [String]?
     package let replication: Bool
-    /// Nil before the first election, and before version 0.7.
+    /// Nil before the first election.
     package let cluster: String?
     let memberId: String?
     package let leaderId: String?
@@ -69,7 +69,7 @@ package struct NodeReport: Decodable, Sendable {
     let stale: Bool?
     private let peers: [Peer]?
 
-    /// Nil if the node hangs, waits to be added, or runs a version before 0.7.
+    /// Nil if the node hangs, or waits to be added.
     var currentPeers: [Peer]? { stale == true ? nil : peers }
 
     /// Whether the node runs without a cluster's data.

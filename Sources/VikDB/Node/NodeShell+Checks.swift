@@ -108,16 +108,12 @@ extension NodeShell {
 
     private var otherMembers: [Member] { core.configuration?.members.filter { $0.id != core.id } ?? [] }
 
-    private func runsOlderRelease(_ member: MemberID) -> Bool {
-        members[member] != nil && !members.understands(.checks, member)
-    }
-
     private func exchangeCheckReports() {
         let others = otherMembers.map(\.id)
-        checks.peers.keep { others.contains($0) && !runsOlderRelease($0) }
+        checks.peers.keep { others.contains($0) }
         publishChecks()
         let isRunning = checks.summary.result == .running
-        for member in others where openLinks.contains(member) && members.understands(.checks, member) {
+        for member in others where openLinks.contains(member) {
             guard checks.peers.beginRequest(to: member, isCheckRunning: isRunning, now: now) else { continue }
             peers.send(.peerRequest(PeerRequest(id: peerRequests.takeID(), .checkReport)), to: member)
         }
@@ -126,9 +122,7 @@ extension NodeShell {
     private func copy(of member: Member) -> MemberCopy {
         let latest = checks.peers.latest(of: member.id, at: now)
         let obstacle: String? =
-            if runsOlderRelease(member.id) {
-                "it runs an older release"
-            } else if !openLinks.contains(member.id) {
+            if !openLinks.contains(member.id) {
                 "it is not connected"
             } else if checks.peers.isSilent(member.id, at: now) {
                 "it does not respond"
@@ -143,9 +137,8 @@ extension NodeShell {
     func publishChecks() {
         let name = identity.member.nodeName
         let own = MemberCopy(name: name, store: identity.member.store, report: ownCheckReport, obstacle: nil)
-        let others = otherMembers
-        checks.summarize([own] + others.map(copy), applied: applied, now: now)
-        let isScheduled = options.checkInterval > .zero && !others.contains { runsOlderRelease($0.id) }
+        checks.summarize([own] + otherMembers.map(copy), applied: applied, now: now)
+        let isScheduled = options.checkInterval > .zero
         let delay = checkTime.duration(since: checks.own.record.completedAt) - options.checkInterval
         let published = CheckStatus(
             checks.summary, own: own, interval: options.checkInterval, overdue: isScheduled ? max(delay, .zero) : .zero)

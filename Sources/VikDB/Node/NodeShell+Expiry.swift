@@ -12,14 +12,14 @@ extension NodeShell {
     /// Called at each tick and whenever a scan or its entry has finished, after all renewals released so far have been
     /// proposed.
     func keepTime() {
-        guard core.isLeader, level >= .lifetimes else { return expiry.cleanup.interrupt() }
+        guard core.isLeader, level >= .oldest else { return expiry.cleanup.interrupt() }
         let acceptsRenewals = self.acceptsRenewals
         countTime(isServing: core.leadsMajority && acceptsRenewals)
         // Earlier leaders' clock entries must be applied first.
         guard phase == .running, hasAppliedOwnTerm, !holdsTimelyRenewal else { return }
         expire()
         // A cleanup entry needs no more space in the log than a renewal.
-        if level >= .cleanup, acceptsRenewals { cleanUp() }
+        if acceptsRenewals { cleanUp() }
     }
 
     var expiryStatus: ExpiryStatus { expiry.status(isLeader: core.isLeader) }

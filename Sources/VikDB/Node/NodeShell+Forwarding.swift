@@ -19,18 +19,13 @@ extension NodeShell {
         return !openLinks.contains(leader) && ForwardedWrite.canCarry(proposal)
     }
 
-    /// Whether the client allows forwarding, this node is a follower, and the leader understands the write.
     private func mayForward(_ proposal: Proposal) -> Bool {
-        guard proposal.mayBeForwarded, !core.isLeader else { return false }
-        // The leader may run an earlier build than this node.
-        return level >= .transactions && level.allows(proposal)
+        proposal.mayBeForwarded && !core.isLeader && proposal.level <= writableLevel
     }
 
     func forward(_ write: ClientWrite, to leader: MemberID) {
         guard phase == .running else { return reject(write, .stopping) }
         status.metrics.forwardedWrites += 1
-        var write = write
-        write.proposal = write.proposal.lowered(to: level)
         let proposal = write.proposal
         var reads = proposal.reads
         if let wanted = reads?.maxBytes { reads?.maxBytes = min(wanted, forwarded.transactionReadBytes) }
@@ -84,7 +79,6 @@ extension NodeShell {
     }
 
     func reply(_ replies: [Reply<WriteOutcome>], toForwardedBy member: MemberID) {
-        let expedites = members.understands(.expeditedReplies, member)
         for reply in replies {
             let outcome: ForwardedReply.Outcome =
                 switch reply.outcome {
@@ -97,7 +91,7 @@ extension NodeShell {
                 case .unknown: .unknown
                 }
             let message = ForwardedReply(id: reply.requestID, outcome: outcome)
-            peers.send(.forwardedReply(expedites ? message.expeditedIfShort : message), to: member)
+            peers.send(.forwardedReply(message.expeditedIfShort), to: member)
         }
     }
 }

@@ -7,7 +7,7 @@ import VikWire
 extension NodeShell {
     /// Whether the cluster must begin to enforce tokens, as far as this node has applied its log.
     var awaitsEnforcement: Bool {
-        guard members.hasRootToken, startedUnused, core.baseIndex == 0, level >= .tokens else { return false }
+        guard members.hasRootToken, startedUnused, core.baseIndex == 0 else { return false }
         let stateMachine: StateMachine = lanes.engine.stateMachine
         return stateMachine.tokens.version == 0 && stateMachine.clientWriteCount == 0
     }
@@ -17,7 +17,7 @@ extension NodeShell {
 
     func enforceTokensIfNew() {
         // Until then, an earlier leader's entries may include a write.
-        guard awaitsEnforcement, core.isLeader, hasAppliedOwnTerm, enforcingTerm != core.term else { return }
+        guard awaitsEnforcement, hasAppliedOwnTerm, enforcingTerm != core.term else { return }
         guard core.propose([Proposal(TokenCommand.setMode(.enforce))]) != nil else { return }
         enforcingTerm = core.term
         events.enforcesTokens()

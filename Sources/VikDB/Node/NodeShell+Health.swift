@@ -52,8 +52,7 @@ extension NodeShell {
 
     private func fitness(of peer: RaftCore.PeerProgress) -> Fitness {
         guard isResponsiveVoter(peer), !peer.health.isUnhealthy, !peer.isInstalling else { return .stalled }
-        guard peer.isDiskFull == false, members.understands(.diskReports, peer.member) else { return .mayBeFull }
-        return members.understands(.healthReports, peer.member) ? .healthy : .unknown
+        return peer.isDiskFull == false ? .healthy : .mayBeFull
     }
 
     /// Whether this leader's engine delays expiry or even small writes, although no healthy voter's would. Under

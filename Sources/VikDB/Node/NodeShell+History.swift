@@ -10,20 +10,20 @@ extension NodeShell {
 
     /// Logs the time if this second has no label yet and the entries that follow need one, or if a run must begin.
     func labelTime(if isNeeded: @autoclosure () -> Bool) {
-        guard level >= .history, let wallClock = history.wallClock else { return }
+        guard level >= .oldest, let wallClock = history.wallClock else { return }
         let time = min(wallClock(), .latest)
         guard !history.labels.hasLabel(for: time, in: core.term) else { return }
         history.labels.observe(wall: time, steady: history.steadyClock())
-        let beginsRun = level >= .labelRuns && history.labels.needsNewRun(in: core.term) && !disk.isFull
+        let beginsRun = history.labels.needsNewRun(in: core.term) && !disk.isFull
         guard beginsRun || isNeeded() else { return }
-        let labels = history.labels.labels(for: time, in: core.term, level: level)
+        let labels = history.labels.labels(for: time, in: core.term)
         let entry = core.propose(labels.map(Proposal.init))
         if entry != nil { history.labels.noteProposed(time, in: core.term) }
     }
 
     /// A new leader logs its time at once.
     func labelNewTerm() {
-        guard core.isLeader, !history.labels.hasLabel(in: core.term), phase == .running else { return }
+        guard !history.labels.hasLabel(in: core.term), phase == .running else { return }
         labelTime(if: false)
     }
 

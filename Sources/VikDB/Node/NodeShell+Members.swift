@@ -137,10 +137,22 @@ extension NodeShell {
         }
     }
 
+    /// Proposes the entries that precede a leader's first write.
+    func beginTerm() {
+        guard level >= .oldest else {
+            // Every build that may join supports it, so absent members need not agree. Only an entry may raise it, or
+            // members would change their rules at different points.
+            if core.mayChangeMembers { _ = try? core.propose(.raiseLevel(to: .oldest)) }
+            return
+        }
+        labelNewTerm()
+        enforceTokensIfNew()
+    }
+
     /// Raises the level in the log once all members speak a newer protocol version, so that entries can rely on it.
     func raiseLevel() {
-        guard core.isLeader, let configuration = core.configuration, configuration.level < highestLevel else { return }
-        guard let common = members.commonLevel(of: configuration.members), common > configuration.level else { return }
+        guard core.isLeader, let configuration = core.configuration, writableLevel < highestLevel else { return }
+        guard let common = members.commonLevel(of: configuration.members), common > writableLevel else { return }
         // Rejected while another change is in progress or a member is silent. It is retried shortly.
         _ = try? core.propose(.raiseLevel(to: min(common, highestLevel)))
     }
@@ -172,6 +184,9 @@ extension NodeShell {
     /// The level that new entries may rely on. The entry that sets it need not be committed yet, because dependent
     /// entries follow it in the log.
     var level: Level { core.configuration?.level ?? .first }
+
+    /// The level at which a new write is applied. Below ``Level/oldest`` it waits for the leader to raise the level.
+    var writableLevel: Level { max(level, .oldest) }
 
     /// The highest level that this node allows: ``NodeOptions/heldLevel``, unless the log or another member shows that
     /// the cluster is already at a higher one.

@@ -26,12 +26,8 @@ extension NodeShell {
     ///
     /// - Returns: whether there is a leader that can accept it.
     func forward(_ change: AdminRequest, _ stamp: AuthorizationStamp, _ caller: Caller<AdminOutcome>) -> Bool {
-        guard let leader = core.leader, leader != identity.member.id, openLinks.contains(leader),
-            members.understands(.questions, leader)
-        else { return false }
-        if change == .check, !members.understands(.checks, leader) {
-            replies.append(.notChanged(.impossible("the leader runs a release without checks")), to: caller)
-        } else if let obstacle = obstacle(toAsking: leader) {
+        guard let leader = core.leader, leader != identity.member.id, openLinks.contains(leader) else { return false }
+        if let obstacle = obstacle(toAsking: leader) {
             replies.append(.notChanged(obstacle), to: caller)
         } else {
             let deadline = now + options.requestWait
@@ -45,9 +41,6 @@ extension NodeShell {
     private func obstacle(toAsking member: MemberID) -> AdminRejection? {
         if phase != .running { return .notReady(Rejection.stoppingReason) }
         if !openLinks.contains(member) { return .notReady("the member is not connected") }
-        if !members.understands(.questions, member) {
-            return .notReady("the member runs an older version that cannot be queried through this node")
-        }
         return peerRequests.hasRoom ? nil : .notReady("too many requests are waiting for other members")
     }
 

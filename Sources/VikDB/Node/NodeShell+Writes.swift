@@ -58,7 +58,7 @@ extension NodeShell {
             return rejection(atFollower: proposal, leader: leader.apiAddress)
         }
         // Until its log has a configuration, a node does not know the level.
-        if let level = standing.level, !level.allows(proposal) { return .notEnabled }
+        if let level = standing.level, proposal.level > max(level, .oldest) { return .notEnabled }
         if isOutOfSpace(for: proposal, `class`) { return .diskFull }
         if `class`.hasPriority { return nil }
         let isEngineFarBehind = applier.stage.lag >= options.maxQueueTime && applied < core.applicable
@@ -73,7 +73,7 @@ extension NodeShell {
 
     /// Why a follower can do nothing with a write. Once it has caught up, it knows the level as well as the leader.
     private func rejection(atFollower proposal: Proposal, leader: APIAddress) -> Rejection {
-        if catchingUp.isComplete, !level.allows(proposal) { return .notEnabled }
+        if catchingUp.isComplete, proposal.level > writableLevel { return .notEnabled }
         return .notLeader(leader: leader)
     }
 
@@ -187,11 +187,11 @@ extension NodeShell {
 
     /// Whether this leader has applied every entry that may revoke something, including one that it has yet to propose.
     func knowsNewestTokens() -> Bool {
-        level < .tokens || (!awaitsEnforcement && writes.areRevocationsApplied(&core, applied: applied))
+        !awaitsEnforcement && writes.areRevocationsApplied(&core, applied: applied)
     }
 
     private func proposeAsLeader() {
-        guard knowsNewestTokens() else {
+        guard level >= .oldest, knowsNewestTokens() else {
             // These writes would have waited for the same entries after being proposed, so they get more time.
             let cutoff = now - options.requestWait / 2
             for write in writes.removeAdmitted(expiredAt: cutoff) { reject(write, Self.heldByRevocation) }
@@ -199,7 +199,7 @@ extension NodeShell {
         }
         // Since these writes were admitted, the entry that raised the level may have been lost in a leader change.
         if writes.neededLevel > level {
-            for write in writes.lower(to: level) { reject(write, .notEnabled) }
+            for write in writes.removeAdmitted(above: level) { reject(write, .notEnabled) }
         }
         let tokens = lanes.engine.stateMachine.tokens
         // The version is 0 until the first command that changes access tokens.
@@ -209,7 +209,7 @@ extension NodeShell {
         guard writes.hasAdmitted else { return }
         if writes.neededLevel >= .lifetimes { proposeClockEntry() }
         labelTime(if: writes.mayChangeKeys)
-        if tokens.version > 0 { writes.recordAuthors(level >= .history) }
+        if tokens.version > 0 { writes.recordAuthors() }
         let hasRenewals = writes.admittedLoad.renewal > 0
         guard writes.propose(to: &core, now: now, deadline: now + options.requestWait) else {
             for held in writes.takeAdmitted() { reject(held.write, .overloaded) }

@@ -326,8 +326,7 @@ package final class NodeShell {
         stopIfStoreIsLost()
         switch phase {
         case .running, .draining:
-            labelNewTerm()
-            enforceTokensIfNew()
+            if core.isLeader { beginTerm() }
             propose()
             if expiry.isStepDue { keepTime() }
             expiry.noteStepTaken()
@@ -416,9 +415,7 @@ package final class NodeShell {
     /// closes the connection and continues with the others. The one exception is a leader that lacks an entry committed
     /// here, in which case this node stops.
     func receive(_ message: Message, from member: MemberID, store: StoreID) {
-        var message = message
         switch message {
-        case .heartbeatReply(let reply): message = .heartbeatReply(members.completed(reply, from: member))
         case .forwardedWrite(let write): return receive(write, from: member)
         case .forwardedReply(let reply): return receive(reply, from: member)
         case .peerRequest(let request): return receive(request, from: member)
@@ -457,9 +454,7 @@ package final class NodeShell {
     // MARK: Carrying out a Ready
 
     private func carryOut(_ ready: Ready) {
-        for outgoing in ready.messages {
-            peers.send(members.understood(outgoing.message, by: outgoing.to), to: outgoing.to)
-        }
+        for outgoing in ready.messages { peers.send(outgoing.message, to: outgoing.to) }
         if let group = ready.persist { persist(group) }
         for fetch in ready.fetches { submit(fetch) }
         if let read = ready.confirmedRead {

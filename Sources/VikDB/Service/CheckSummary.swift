@@ -110,7 +110,7 @@ package struct CheckStatus: Equatable, Sendable {
     package var opponents: [String] = []
     /// Zero if checks are off.
     package var interval: Duration = .zero
-    /// How long ago this node should have completed a check. Zero if checks are off, or releases are mixed.
+    /// How long ago this node should have completed a check. Zero if checks are off.
     package var overdue: Duration = .zero
 
     package init() {}

@@ -91,9 +91,7 @@ package struct Handshake {
         switch rejection {
         case .outdatedVersion: break
         case .predecessor, .otherCluster: reply = own.rejection(to: hello, local)
-        case .otherStore:
-            guard reply.understands(.storeRejection) else { return nil }
-            reply.isStoreRejected = true
+        case .otherStore: reply.isStoreRejected = true
         case .notAMember: reply.isPeerUnknown = true
         case .newcomer:
             reply = own.rejection(to: hello, local)
@@ -158,7 +156,7 @@ package struct Handshake {
         if hello.clusterID != .zero, local.clusterID != .zero, !isOfOwnCluster { return .otherCluster }
         if !isFromPeer { return .unknownMember }
         if hello.nodeName == own.nodeName { return .ownName }
-        if hello.maxVersion < local.level.rawValue { return .outdatedVersion }
+        if hello.maxVersion < local.level.rawValue || !hello.understands(.required) { return .outdatedVersion }
         if hello.peer != own.id { return .otherReceiver }
         let trustedCluster = local.clusterID == .zero ? local.presumedClusterID : local.clusterID
         let isTrusted = hello.clusterID == trustedCluster && trustedCluster != .zero
@@ -184,6 +182,8 @@ package struct Handshake {
         case .otherCluster: "\(sender) belongs to another cluster"
         case .unknownMember: "\(sender) is not a member of this cluster"
         case .ownName: "\(sender) has this node's own -node-id"
+        case .outdatedVersion where !hello.understands(.required):
+            "\(sender) runs an outdated release: start it with a newer vikdb"
         case .outdatedVersion:
             "\(sender) speaks version \(hello.maxVersion) of the protocol, and this cluster needs \(local.level): "
                 + "start it with a newer vikdb"

@@ -54,11 +54,12 @@ package struct HelloFeatures: OptionSet, Sendable {
     /// The sender answers a ``LabelRequest``.
     package static let labels: HelloFeatures = HelloFeatures(rawValue: 1 << 13)
 
-    /// The features that every node of this build has.
-    package static let own: HelloFeatures = [
-        .storeRejection, .logEnd, .diskReports, .questions, .healthReports, .expeditedReplies, .spaceReports, .checks,
-        .addresses, .labels,
+    /// A peer without these is outdated. ``logEnd`` is not among them, because a reply may clear it.
+    package static let required: HelloFeatures = [
+        .storeRejection, .diskReports, .questions, .healthReports, .expeditedReplies, .spaceReports, .checks,
     ]
+    /// The features that every node of this build has.
+    package static let own: HelloFeatures = [.required, .logEnd, .addresses, .labels]
 }
 
 /// Where a node's log ends, and how far the node knows it to be committed.

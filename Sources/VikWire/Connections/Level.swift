@@ -33,6 +33,8 @@ package enum Level: UInt16, Comparable, CaseIterable, CustomStringConvertible, S
     /// pages of a scan show one state.
     case safeDefaults = 13
 
+    /// The lowest level at which entries are written. The levels below it are still read and applied.
+    package static let oldest: Level = .backupReports
     package static let newest = Level.allCases.last!
 
     /// The highest level supported by both this build and a node that speaks the given protocol version.
@@ -50,15 +52,10 @@ package enum Level: UInt16, Comparable, CaseIterable, CustomStringConvertible, S
     package var maxRangeKeys: Int { 1_000 }
     /// The maximum number of value bytes that one transaction may compare by range.
     package var maxRangeBytes: Int { 4 << 20 }
-
-    /// Whether `proposal` may be appended to the log at this level, if need be ``Proposal/lowered(to:)`` it.
-    package func allows(_ proposal: Proposal) -> Bool {
-        proposal.level <= self || proposal.lowered(to: self).level <= self
-    }
 }
 
 extension Proposal {
-    /// The lowest level at which the log may contain this proposal as it is.
+    /// The lowest level at which the log may contain this proposal.
     package var level: Level {
         switch kind {
         case .noOp, .command, .configuration: .first
@@ -75,16 +72,5 @@ extension Proposal {
 
     private var hasFingerprint: Bool {
         (kind == .transaction || kind == .lease) && IdempotencyKey.hasFingerprint(payload)
-    }
-
-    /// The same write without the optional parts that `level` lacks, so that it works during an upgrade as it did
-    /// before: a transaction loses its fingerprint, and a lease command its idempotency key.
-    package func lowered(to level: Level) -> Proposal {
-        guard level < .cleanup, hasFingerprint else { return self }
-        var lowered = self
-        guard var key = try? IdempotencyKey.remove(from: &lowered.payload) else { return self }
-        key.fingerprint = nil
-        if kind == .transaction { lowered.payload = key.marking(lowered.payload) }
-        return lowered
     }
 }

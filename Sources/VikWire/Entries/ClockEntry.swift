@@ -76,7 +76,6 @@ package struct Deadline: Hashable, Sendable {
 
     /// Time and kind.
     package static let headerBytes = 9
-    package static let idempotencyKind = Kind.idempotencyKeys.rawValue
 
     package var time: ClusterTime
     package var subject: Subject

@@ -5,17 +5,25 @@ import VikTestSupport
 extension ProcessTests {
     /// `-hold-level`, which keeps a downgrade to the previous release possible.
     @Suite struct HeldLevelTests {
-        /// The status of a conditional write, which level 1 lacks. It is retried while elections get in the way.
-        private static func create(_ prefix: String, in cluster: ClusterProcess) throws -> Int {
-            var attempt = 0
-            return try poll(for: "the outcome of a conditional write") { () throws -> Int? in
-                // An interrupted attempt may have created its key.
-                attempt += 1
-                let target = "/raw/\(prefix)\(attempt)"
-                let client = try cluster.waitForLeader().client()
-                let status = try client.request("PUT", target, body: "", headers: ["If-None-Match: *"]).status
-                return status == 307 || status == 503 ? nil : status
-            }
+        private static func level(of cluster: ClusterProcess) throws -> Int {
+            try poll(for: "the level") { try cluster.waitForLeader().status()?.level }
+        }
+
+        @Test func clusterFoundedWithoutAMemberServesLocks() throws {
+            let cluster = ClusterProcess()
+            defer { extendLifetime(cluster) }
+            let absent = try #require(cluster.replicationAddresses.split(separator: ",").last)
+            let present = Array(cluster.nodes.prefix(2))
+            for node in present { try node.start(Program.vikdb, adding: ["-bootstrap-without", String(absent)]) }
+            for node in present { try node.waitUntilReady() }
+
+            let run = try Finished(["lock", "job", "--", "true"], at: present)
+            #expect(run.exit == .code(0), "\(run.errors)")
+        }
+
+        @Test func levelBelowTheOldestCannotBeHeld() throws {
+            let run = try Finished(Program.vikdb, ["-hold-level", "11"])
+            #expect(run.exit == .code(64) && run.errors.contains("remove the flag"), "\(run.errors)")
         }
 
         /// The level is held as long as any node has the flag. Once the level has risen, the flag has no effect.
@@ -30,7 +38,7 @@ extension ProcessTests {
                         flags: [
                             "-node-id", "node\(place + 1)", "-cluster", list, "-replication-port",
                             "\(port.replication)",
-                        ] + (held.contains(place) ? ["-hold-level", "1"] : []))
+                        ] + (held.contains(place) ? ["-hold-level", "12"] : []))
                 }
                 return ClusterProcess(nodes, in: directory)
             }
@@ -38,9 +46,7 @@ extension ProcessTests {
                 let cluster = cluster(holding: held)
                 try cluster.start()
                 sleep(2)
-                #expect(try Self.create("a", in: cluster) == 501)
-                let level: Int = try poll(for: "the level") { try cluster.waitForLeader().status()?.level }
-                #expect(level == 1)
+                #expect(try Self.level(of: cluster) == 12)
                 for node in cluster.nodes { node.kill() }
             }
             let free = cluster(holding: [])
@@ -49,15 +55,15 @@ extension ProcessTests {
             for node in free.nodes {
                 try poll(for: "the next level at \(node.nodeName)") { () -> Void? in
                     let level: Int = node.status()?.level ?? 1
-                    return level > 1 ? () : nil
+                    return level > 12 ? () : nil
                 }
             }
-            #expect(try Self.create("a", in: free) == 200)
             for node in free.nodes { node.kill() }
             let late = cluster(holding: [2])
             late.nodes[2].wipe()
             try late.start()
-            #expect(try Self.create("b", in: late) == 200)
+            try late.nodes[2].waitUntilReady()
+            #expect(try Self.level(of: late) > 12)
         }
     }
 }

@@ -172,7 +172,9 @@ extension Hello {
         let sender = Sender(
             member: MemberID(rawValue: number), store: StoreID(high: number, low: number), nodeName: "raw\(number)",
             address: "127.0.0.1:\(9_000 + number)", apiAddress: "127.0.0.1:\(8_000 + number)")
-        return Hello(channel: channel, from: sender, to: MemberID(rawValue: peer), clusterID: .zero, state: .empty)
+        return Hello(
+            features: HelloFeatures.required.rawValue, channel: channel, from: sender, to: MemberID(rawValue: peer),
+            clusterID: .zero, state: .empty)
     }
 
     package var dialled: ByteBuffer { .framing { FrameEncoder.write(hello: self, into: &$0) } }

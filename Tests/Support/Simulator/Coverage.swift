@@ -152,7 +152,6 @@ package struct Coverage: Sendable {
         case logPages = "pages of the log"
         case archiveReports = "reports of an archiver"
         case httpNotModified = "304 responses for keys with a TTL"
-        case httpNotEnabled = "501 responses at a held level"
         case httpDiskFull = "507 responses"
         case streamedChanges = "change lines checked in NDJSON streams"
         case browserChanges = "change lines checked in event streams"

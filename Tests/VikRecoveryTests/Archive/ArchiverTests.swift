@@ -189,18 +189,11 @@ import VikWire
         }
     }
 
-    @Test func dailyFoldersBeginAfterAnEntryAtWhichEarlierBuildsStop() throws {
+    @Test func runsAreStoredInDailyFolders() throws {
         try withArchive { harness in
-            harness.options.retention = .seconds(1_000)
-            harness.isUpgraded = false
             harness.start()
             try harness.run(seconds: 10, writes: 2)
-            #expect(try harness.catalog.files.allSatisfy { $0.day == nil })
-            harness.isUpgraded = true
-            try harness.run(seconds: 10, writes: 2)
-            let first = try #require(try harness.catalog.files.first { $0.day == "2027-01-15" })
-            let earlier = harness.cluster.log.entries.prefix(Int(first.previous))
-            #expect(earlier.contains { Proposal($0.kind, $0.payload).level == .backupReports })
+            #expect(try Set(harness.catalog.files.filter { !$0.isBackup }.map(\.day)) == ["2027-01-15"])
             try harness.checkRecovery()
         }
     }

@@ -341,10 +341,10 @@ final class StoreMaker {
 
     private static func once(_ command: ByteBuffer, _ index: LogIndex) -> Proposal {
         let transaction = Transaction.encoded(command)
-        let key = IdempotencyKey("command \(index % 30)", fingerprinting: transaction)
+        var key = IdempotencyKey("command \(index % 30)", fingerprinting: transaction)
         // Some are written as before an upgrade.
-        return Proposal(.transaction, key.marking(transaction)).lowered(
-            to: index % 20 == 1 ? .idempotencyKeys : .newest)
+        if index % 20 == 1 { key.fingerprint = nil }
+        return Proposal(.transaction, key.marking(transaction))
     }
 
     private static func once(_ command: LeaseCommand, _ index: LogIndex) -> Proposal {

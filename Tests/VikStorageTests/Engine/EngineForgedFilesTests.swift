@@ -115,7 +115,7 @@ struct EngineForgedFilesTests {
         try log.bringUp(engine)
         engine.requestMerge()
         try engine.flush()
-        #expect(try TableBytes(in: "/db", fileSystem).version == 3)
+        #expect(try TableBytes(in: "/db", fileSystem).version == 13)
         #expect(throws: StorageError.self) { _ = try engine.view().execute(.get(key: Array("a".utf8))) }
     }
 

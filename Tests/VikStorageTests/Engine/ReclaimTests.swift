@@ -330,7 +330,6 @@ struct ReclaimTests {
         #expect(try engine.stateMachine.changes(of: deletion, engine.view()) == nil)
         #expect(try engine.view().hasTrimmedEffects(of: deletion.index))
         #expect(engine.statistics.tableBytes < 1_000)
-        #expect(try TableBytes(in: "/db", fileSystem).version == 6)
     }
 
     @Test func mergeStartsOnlyIfACopyOfItsInputFits() throws {

@@ -61,8 +61,9 @@ import VikWire
     ]
 
     private static func marked(_ transaction: Transaction, at level: Level, continuation: [UInt8] = []) -> ByteBuffer {
-        let key = IdempotencyKey("key", fingerprinting: transaction.encoded(), continuation: continuation)
-        return Proposal(.transaction, key.marking(transaction.encoded())).lowered(to: level).payload
+        var key = IdempotencyKey("key", fingerprinting: transaction.encoded(), continuation: continuation)
+        if level < .cleanup { key.fingerprint = nil }
+        return key.marking(transaction.encoded())
     }
 
     @Test func requestsWithTheSameChecksumAreDistinguished() throws {

@@ -184,7 +184,7 @@ final class RequestContext {
             proposal.mayBeResent = true
         } else if isIdempotent {
             proposal = try idempotency.marking(proposal, partOf: whole, limits)
-            proposal.mayBeResent = proposal.kind != .lease || host.service.status.level >= .cleanup
+            proposal.mayBeResent = true
         }
         proposal.mayBeForwarded = mayBeForwarded
         return proposal
@@ -228,7 +228,7 @@ final class RequestContext {
         if isNeverRedirected, mayBeForwarded, leader != nil {
             return .tryAgain(
                 .noLeader,
-                "this node could not forward the request, because the leader changed or a member runs an older vikdb; "
+                "this node could not forward the request, because the leader changed; "
                     + "try again, or send a value with forward=false to be redirected")
         }
         let failure = host.redirect.failure(leader: leader, named: host.service.status.leaderID, origin)

@@ -4,10 +4,8 @@ import VikWire
 /// How well a member could lead, from worst to best.
 enum Fitness: Comparable {
     case stalled
-    /// A full disk still serves renewals and deletes. The oldest builds do not report their space.
+    /// A full disk still serves renewals and deletes.
     case mayBeFull
-    /// It has space, but its build reports nothing else.
-    case unknown
     case slow
     case healthy
 }

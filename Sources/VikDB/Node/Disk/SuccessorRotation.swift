@@ -1,9 +1,8 @@
 import VikPlatform
 import VikWire
 
-/// Decides whom a leader with a ``Weakness`` asks to take over. A member on an older build reports nothing about its
-/// health, and declines without saying so if its own engine lags. So the candidates take turns, or one such member
-/// could block every attempt.
+/// Decides whom a leader with a ``Weakness`` asks to take over. A member whose engine has just begun to lag declines
+/// without saying so. So the candidates take turns, or one such member could block every attempt.
 struct SuccessorRotation {
     private var term: Term = 0
     /// The members that have had their turn, the earliest first.

@@ -37,9 +37,8 @@ struct LabelSchedule {
     }
 
     /// The labels that bring the log up to `time`.
-    func labels(for time: UnixTime, in term: Term, level: Level) -> [HistoryCommand] {
+    func labels(for time: UnixTime, in term: Term) -> [HistoryCommand] {
         let limit = Self.maxLabels
-        guard level >= .labelRuns else { return [.label(time, limit: limit)] }
         guard hasLabel(in: term) else { return [.runLabel(time, limit: limit, .newLeader)] }
         guard let timeBeforeStep else { return [.runLabel(time, limit: limit, .sameClock)] }
         // The first of these shows how long the old run has lasted.

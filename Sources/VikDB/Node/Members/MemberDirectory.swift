@@ -72,23 +72,4 @@ final class MemberDirectory {
         }
         return common
     }
-
-    /// `message` without the fields that are newer than `member`'s build.
-    func understood(_ message: Message, by member: MemberID) -> Message {
-        guard case .heartbeatReply(var reply) = message else { return message }
-        if reply.isDiskFull, !understands(.diskReports, member) { reply.isDiskFull = false }
-        if reply.health != HealthReport(), !understands(.healthReports, member) { reply.health = HealthReport() }
-        if reply.health.reservePercent != nil, !understands(.spaceReports, member) { reply.health.reservePercent = nil }
-        return .heartbeatReply(reply)
-    }
-
-    /// `reply` with the fields that `member`'s build lacks. An earlier build reports only that its disk is full, which
-    /// is taken to mean that it has barely begun to use its reserve.
-    func completed(_ reply: HeartbeatReply, from member: MemberID) -> HeartbeatReply {
-        var reply = reply
-        if reply.isDiskFull, !understands(.spaceReports, member) {
-            reply.health.reservePercent = HealthReport.maxReservePercent
-        }
-        return reply
-    }
 }

@@ -83,8 +83,12 @@ extension RaftCore {
             throw .impossible("the name or address is not valid for a member")
         }
         let moved: MemberID? = if case .move(let id, _) = change { id } else { nil }
-        if changed.level > current.level { try requireAll(of: changed) }
-        try requireMajority(of: changed, without: moved)
+        if changed.level == current.level {
+            try requireMajority(of: changed, without: moved)
+        } else if changed.level > .oldest {
+            try requireAll(of: changed)
+            try requireMajority(of: changed, without: moved)
+        }
         appendConfiguration(changed)
         return (index, term)
     }
@@ -144,8 +148,8 @@ extension RaftCore {
         }
     }
 
-    /// The level is raised only while every member responds, because an offline member may come back with an older
-    /// build.
+    /// Beyond ``Level/oldest``, the level is raised only while every member responds, because an offline member may
+    /// come back with the last release.
     private func requireAll(of changed: Configuration) throws(MembershipRejection) {
         let silent = changed.members.first { member in
             // A newly elected leader assumes that every member is responsive.

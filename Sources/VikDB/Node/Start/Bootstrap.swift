@@ -178,10 +178,10 @@ package struct Bootstrap {
         }
         // A founder that has not responded may run the previous release.
         let levels = founders.lazy.filter { $0.id != own.id }.map {
-            answers[$0.id].map { Level(ofVersion: $0.maxVersion) } ?? .backupReports
+            answers[$0.id].map { Level(ofVersion: $0.maxVersion) } ?? .oldest
         }
         return Configuration(
             clusterID: clusterID, members: members,
-            level: levels.reduce(highestLevel) { min($0, $1) })
+            level: max(.oldest, levels.reduce(highestLevel) { min($0, $1) }))
     }
 }

@@ -54,12 +54,11 @@ struct WriteQueue {
         admitted.contains { $0.write.tick <= tick && $0.write.cost.extendsLifetimes }
     }
 
-    /// Sets whether the entries of the admitted writes name their tokens.
-    mutating func recordAuthors(_ isAllowed: Bool) {
+    /// Makes the entries of the admitted writes name their tokens.
+    mutating func recordAuthors() {
         for position in admitted.indices {
             let proposal = admitted[position].write.proposal
-            admitted[position].write.proposal.recordsAuthor =
-                isAllowed && proposal.kind.mayHaveAuthor && !proposal.renewsLeases
+            admitted[position].write.proposal.recordsAuthor = proposal.kind.mayHaveAuthor && !proposal.renewsLeases
         }
     }
 
@@ -77,7 +76,7 @@ struct WriteQueue {
     /// Proposes the admitted writes together, so that they share one allocation, one append and one sync. Those after a
     /// command that may revoke a token stay admitted, except for renewals.
     ///
-    /// If the cluster's level allows access tokens, the caller must first check ``areRevocationsApplied(_:applied:)``.
+    /// The caller must first check ``areRevocationsApplied(_:applied:)``.
     ///
     /// - Returns: false if nothing was proposed, because too many bytes wait to be committed.
     mutating func propose(to core: inout RaftCore, now: NodeInstant, deadline: NodeInstant) -> Bool {
@@ -130,13 +129,8 @@ struct WriteQueue {
         return expired
     }
 
-    /// Adapts the admitted writes to `level`. Removes and returns those that need a higher one.
-    mutating func lower(to level: Level) -> [ClientWrite] {
-        for position in admitted.indices {
-            admitted[position].write.proposal = admitted[position].write.proposal.lowered(to: level)
-        }
-        return removeAdmitted { $0.proposal.level > level }
-    }
+    /// Removes and returns the admitted writes that need a higher level.
+    mutating func removeAdmitted(above level: Level) -> [ClientWrite] { removeAdmitted { $0.proposal.level > level } }
 
     private mutating func removeAdmitted(where isRemoved: (ClientWrite) -> Bool) -> [ClientWrite] {
         var removed: [ClientWrite] = []

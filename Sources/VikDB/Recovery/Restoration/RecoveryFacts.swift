@@ -35,7 +35,7 @@ package struct RecoveryFacts {
             } else if reply.clusterID != cluster, reply.clusterID != .zero {
                 self = .unknown("it belongs to another cluster")
             } else {
-                self = reply.logEnd.map { .store(reply.store, $0) } ?? .unknown("it is too old to say what it holds")
+                self = reply.logEnd.map { .store(reply.store, $0) } ?? .unknown("it does not say what it holds")
             }
         }
     }

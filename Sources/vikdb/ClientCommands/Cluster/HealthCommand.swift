@@ -46,7 +46,6 @@ struct HealthCommand: RemoteCommand {
     /// The response to `/health`, which needs no token.
     private struct Health: Decodable {
         let warnings: [String]?
-        /// Nil for a node that has no links, or is too old to report them.
         let tokenMode: String?
     }
 

@@ -166,7 +166,7 @@ struct TokenCommands: RemoteCommand {
             for token in usage.tokens { try show(token.info, lastUsed: token.lastUsed, since: usage.trackedSince) }
             guard !usage.unreachable.isEmpty else { return }
             StandardError.warn("token", "uses at \(usage.unreachable.joined(separator: ", ")) are missing: no response")
-        } catch let error as VikError where error.code == .badRequest || error.code.rawValue == "not_enabled" {
+        } catch let error as VikError where error.code.rawValue == "not_enabled" {
             for token in try await db.tokens() { try show(token) }
             StandardError.warn("token", "times of last use are shown once the whole cluster is upgraded")
         }

@@ -53,8 +53,6 @@ struct VerifyCommand: RemoteCommand {
         request.mayRepeat = true
         do {
             return try await db.send(request, for: Started.self).version
-        } catch let error as VikError where error.code.rawValue == "path_not_found" {
-            throw CommandFailure("the node runs a release without checks", status: ClusterStatus.unavailable)
         } catch let error as VikError where error.code == .conflict || error.outcome == .unknown {
             throw CommandFailure(error.messageWithFlags, status: ClusterStatus.unavailable)
         }

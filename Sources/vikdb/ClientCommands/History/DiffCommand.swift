@@ -28,7 +28,6 @@ struct DiffCommand: RemoteCommand {
     func validate() throws { try selection.requireKeys() }
 
     func run(_ db: VikClient) async throws {
-        let selection = try await selection.comparingLifetimes(db)
         var isEmpty = true
         var scan = try selection.differences(db, since: since)
         if let at { scan = scan.until(at) }
@@ -40,7 +39,6 @@ struct DiffCommand: RemoteCommand {
             case .json: try StandardOutput.write(lines: page.items.map(jsonLine(of:)))
             }
         }
-        try await selection.warnOfUncheckedKeys(db, as: "diff")
         if isEmpty, let hint = try await selection.hintAtFolder(db) { StandardError.warn("diff", hint) }
     }
 

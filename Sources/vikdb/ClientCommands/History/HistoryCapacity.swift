@@ -42,18 +42,8 @@ enum HistoryCapacity {
 
     /// Whether history needs more than `maxBytes` for the values of these keys and their tombstones.
     private static func exceeds(_ maxBytes: Int, _ scan: VikClient.Scan) async throws -> Bool {
-        do {
-            let totals = try await scan.measure()
-            return totals.bytes + totals.keyBytes + totals.count * overheadPerKey > maxBytes
-        } catch let error as VikError where error.code == .badRequest {
-            // A node before 0.6.0 cannot measure them.
-            var bytes = 0
-            for try await entry in scan {
-                bytes += 2 * entry.key.data.count + entry.value.data.count + overheadPerKey
-                if bytes > maxBytes { return true }
-            }
-            return false
-        }
+        let totals = try await scan.measure()
+        return totals.bytes + totals.keyBytes + totals.count * overheadPerKey > maxBytes
     }
 
     /// A warning if history may be too small to undo the deletion of a prefix.

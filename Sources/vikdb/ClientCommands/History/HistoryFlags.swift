@@ -23,9 +23,6 @@ package struct HistoryFlags: ParsableArguments {
     @Option(name: .both("output"), help: .value("text|json", "Output format: json prints one object per line."))
     var output: Format = .text
 
-    /// Whether scans show that a key has started or ceased to be permanent; see ``comparingLifetimes(_:)``.
-    private(set) var comparesLifetimes: Bool = false
-
     package init() {}
 
     var hasKeys: Bool { key != nil || prefix != nil }
@@ -50,20 +47,9 @@ package struct HistoryFlags: ParsableArguments {
             prefix == nil ? db.differences(of: bytes, since: since) : db.differences(prefix: bytes, since: since))
     }
 
+    /// Makes the scan show that a key has started or ceased to be permanent.
     func withLifetimes<Element>(_ scan: VikClient.HistoryScan<Element>) -> VikClient.HistoryScan<Element> {
-        scan.setting("lifetimes", comparesLifetimes ? "true" : nil)
-    }
-
-    /// Unchanged at a node before 0.8, which rejects the parameter.
-    func comparingLifetimes(_ db: VikClient) async throws -> HistoryFlags {
-        var selection = self
-        selection.comparesLifetimes = true
-        do {
-            _ = try await selection.firstPage(db)
-            return selection
-        } catch let error as VikError where error.code == .badRequest {
-            return self
-        }
+        scan.setting("lifetimes", "true")
     }
 
     /// The smallest possible request.

@@ -68,11 +68,11 @@ struct ListHistoryCommand: RemoteCommand {
     }
 
     private func list(_ db: VikClient) async throws {
-        let selection = isDeletedOnly ? selection : try await selection.comparingLifetimes(db)
         var left: Int = limit ?? .max
         var scan = try selection.revisions(db, since: since).pageSize(min(left, Self.pageItems))
         if isKeysOnly { scan = scan.keysOnly() }
-        var pages = scan.setting("deleted", isDeletedOnly ? "true" : nil).makeAsyncIterator()
+        if isDeletedOnly { scan = scan.setting("deleted", "true").setting("lifetimes", nil) }
+        var pages = scan.makeAsyncIterator()
         var lastKey: VikBytes? = nil
         var oldest: UInt64 = 0
         while left > 0, let page = try await pages.nextPage() {
@@ -93,9 +93,6 @@ struct ListHistoryCommand: RemoteCommand {
         let hasReachedBeginning = since == nil && left > 0
         if hasReachedBeginning, oldest > 0 {
             StandardError.warn("history", "this node's history begins at version \(oldest)")
-        }
-        if !isDeletedOnly, !selection.comparesLifetimes {
-            StandardError.warn("history", "this node is too old to list touches")
         }
         if lastKey == nil, selection.key != nil {
             FolderHint.warn(about: try selection.bytes(), as: "history")

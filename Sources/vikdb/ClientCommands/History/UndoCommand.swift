@@ -76,7 +76,6 @@ struct UndoCommand: RemoteCommand {
     }
 
     func run(_ db: VikClient) async throws {
-        let selection = usesRecord ? selection : try await selection.comparingLifetimes(db)
         let output = UndoOutput(selection, cluster, db, hasNamedRecord: resumed != nil)
         let planner = UndoPlanner(selection: selection, db: db, output: output, isDryRun: isDryRun)
         if let resumed { return try await resume(try await open(resumed, db), planner) }
@@ -88,7 +87,6 @@ struct UndoCommand: RemoteCommand {
         for record in records where record.isInterrupted {
             StandardError.warn("undo", "an earlier undo is unfinished; see \(output.command("-resume", record))")
         }
-        try await selection.warnOfUncheckedKeys(db, as: "undo")
         let plan =
             if let since {
                 try await planner.plan(since: since)

@@ -67,8 +67,7 @@ package struct SetupPlanner {
 
     private func step(for members: [NodeReport.Member]) -> Step {
         let problems = survey.problems
-        // A node of an earlier version never reports its links.
-        let areLinksUp = problems.isEmpty && (survey.links.isComplete || !survey.links.notes.isEmpty)
+        let areLinksUp = problems.isEmpty && survey.links.isComplete
         // While a link is down, the cluster may depend on every node that runs.
         let needed: Set<String> = areLinksUp ? [] : Set(reports.keys)
         if let change = inventory.nextChange(members, waiting: waiting, responding: Set(reports.keys), keeping: needed)

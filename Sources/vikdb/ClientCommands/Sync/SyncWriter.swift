@@ -113,7 +113,7 @@ struct SyncWriter {
         let cause = rejection.map { " The response was: \($0.message)" } ?? ""
         return CommandFailure(
             "the changes to \(UndoOutput.keys(count)) do not fit in one transaction, so none can be written. One holds "
-                + "1000 keys and 8 MiB, but older nodes and proxies may allow less. To use several, add -partial. To stay "
+                + "1000 keys and 8 MiB, but a proxy may allow less. To use several, add -partial. To stay "
                 + "atomic, see \"Larger directories\" in docs/reloading.md.\(cause)", status: ClusterStatus.rejected)
     }
 

@@ -114,17 +114,17 @@ final class ClusterSource: ArchiveSource {
         let query = "cluster=\(report.cluster)&through=\(report.index)"
         let due = report.backup.nextDue.map { "&backup_due=\($0)" } ?? ""
         let backup = "&backup=\(report.backup.index)&backup_time=\(report.backup.time)\(due)"
-        let status = try put(query + backup, accepting: [200] + Self.unsupported)
+        let status = try put(query + backup, accepting: [200, Self.notEnabled])
         // An older cluster still takes the report without the details of the backup.
-        if Self.unsupported.contains(status) { try put(query, accepting: [200]) }
+        if status == Self.notEnabled { try put(query, accepting: [200]) }
     }
 
     func withdrawReports(of cluster: ClusterID) throws(ArchiveError) {
-        try put("cluster=\(cluster)&through=0&lost=true", accepting: [200] + Self.unsupported)
+        try put("cluster=\(cluster)&through=0&lost=true", accepting: [200, Self.notEnabled])
     }
 
-    /// What a node before 0.6.0, and a cluster below level 12, respond to the newer parameters of a report.
-    private static let unsupported: [Int] = [400, 501]
+    /// What a cluster below level 12 responds to the newer parameters of a report.
+    private static let notEnabled: Int = 501
 
     /// - Returns: the status.
     @discardableResult

@@ -10,9 +10,9 @@ struct VersionCommand: Subcommand {
         commandName: "version",
         abstract: "Prints the program, protocol and file format versions.",
         discussion: """
-            A build can read the files of all earlier builds, and can run in a cluster with any build that shares one \
-            of its protocol versions. The cluster level is the protocol version that a cluster uses. It rises once all \
-            members support a newer one.
+            A build can read the files of all earlier builds, and can run in a cluster with the previous release. \
+            The cluster level is the protocol version that a cluster uses. It rises once all members support a newer \
+            one.
             """)
 
     @OptionGroup var format: JSONFlags

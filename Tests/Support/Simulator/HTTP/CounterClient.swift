@@ -27,7 +27,7 @@ final class CounterClient {
         increments += 1
         let key = "n/\(workload.draw(0...2))"
         let target = "/raw/\(key)?increment=\(workload.draw(1...9))" + workload.pick("", "&ttl=1")
-        let call = HTTPCall("POST", target, level: .counters).withKey("increment\(increments)")
+        let call = HTTPCall("POST", target).withKey("increment\(increments)")
         send(call, times: workload.pick(1, 2), key: key)
     }
 
@@ -58,7 +58,7 @@ final class CounterClient {
         for keys in [(0..<100).map { "t/\($0)" }, [key]] {
             let puts = keys.map { #"{"op":"put","key":"\#($0.base64)","value":"","ttl":3600}"# }
             let body = #"{"then":[\#(puts.joined(separator: ","))]}"#
-            workload.call(HTTPCall("POST", "/kv/txn?forward=true", body, level: .lifetimes), at: node) { _ in }
+            workload.call(HTTPCall("POST", "/kv/txn?forward=true", body), at: node) { _ in }
         }
         touch(key, at: node)
     }
@@ -66,7 +66,7 @@ final class CounterClient {
     private func touch(_ key: String, at node: SimulatedNode) {
         let version = workload.model.newest.values[Array(key.utf8)]?.version ?? 1
         let body = #"{"then":[{"op":"touch","key":"\#(key.base64)","ttl":2,"version":\#(version)}]}"#
-        let call = HTTPCall("POST", "/kv/txn?forward=true", body, level: .counters)
+        let call = HTTPCall("POST", "/kv/txn?forward=true", body)
         workload.call(call, at: node) { [self] response in
             defer { next() }
             guard let response, response.status == 200 else { return }

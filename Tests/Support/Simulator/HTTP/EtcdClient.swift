@@ -38,7 +38,7 @@ final class EtcdClient {
     private func call(
         _ route: String, _ body: String, counting event: Coverage.Counter, _ check: @escaping (LogIndex) -> String
     ) {
-        let call = HTTPCall("POST", "/v3/kv/" + route, body, level: .counters)
+        let call = HTTPCall("POST", "/v3/kv/" + route, body)
         let floor = workload.acknowledged
         workload.call(call, at: workload.anyNode(), redirects: 0) { [self] response in
             defer { next() }

@@ -6,7 +6,7 @@ import VikWire
 final class EtcdLockClient {
     private static let name = "etcd-lock"
     private static let holderKey = ".vikdb/waiters/9:etcd-lock/holder"
-    /// The lease has expired, the node is overloaded, the level is too low, or there is no leader.
+    /// The lease has expired, the node is overloaded, or there is no leader.
     private static let expectedErrorCodes: Set<UInt64?> = [5, 8, 12, 14]
 
     private unowned let workload: HTTPWorkload
@@ -30,7 +30,7 @@ final class EtcdLockClient {
     private func post(
         _ route: String, _ body: String, timeout: UInt64 = 4_000_000, _ done: @escaping (SimulatedResponse?) -> Void
     ) {
-        var call = HTTPCall("POST", "/v3/" + route, body, level: .counters)
+        var call = HTTPCall("POST", "/v3/" + route, body)
         call.timeout = timeout
         workload.call(call, at: workload.anyNode(), redirects: 0) { [self] response in
             guard let response, response.status != 200 else { return done(response) }

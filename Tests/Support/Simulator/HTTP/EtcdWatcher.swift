@@ -90,9 +90,8 @@ final class EtcdWatcher {
     private func canServe(after revision: LogIndex, _ process: SimulatedProcess) -> Bool {
         let oldest = max(
             process.log.base.index, process.engine.installedIndex, process.engine.stateMachine.cutoffs.forgotten)
-        let hasMetadata = workload.profile.firstLevel >= .counters
         let needsHistory = watches.contains(where: \.wantsPrevious)
-        return oldest <= revision && hasMetadata && !needsHistory && workload.profile.fullDiskChance == 0
+        return oldest <= revision && !needsHistory && workload.profile.fullDiskChance == 0
     }
 
     private func fail(_ id: Int, _ message: String) {
@@ -118,7 +117,7 @@ final class EtcdWatcher {
 
     /// Once the faults are over, each watch must get every event.
     func finish() {
-        for id in watches.indices where workload.level >= .counters {
+        for id in watches.indices {
             let last = (0...simulation.oracle.committedIndex).last { events(of: watches[id], at: $0) != nil } ?? 0
             if !simulation.run(within: 2 * Simulation.livenessBound, until: { watches[id].position >= last }) {
                 simulation.fail("etcd's watch \(id) stays at \(watches[id].position), before entry \(last)")

@@ -72,7 +72,7 @@ extension SimulationProfile {
         }
         usesCodec = chance(50)
         if chance(25) {
-            http.firstLevel = pick(.transactions, .idempotencyKeys, .cleanup)
+            http.firstLevel = .oldest
             http.raisesLevel = chance(60)
         }
 

@@ -161,12 +161,10 @@ final class HTTPWorkload {
         simulation.trace.note(
             21, UInt64(response.status), UInt64(response.body.utf8.count),
             text: "\(node.nodeName) answers \(request.brief): \(response.status) \(response.body.prefix(200))")
-        if response.status == 501 { simulation.coverage[.httpNotEnabled] += 1 }
         if response.status == 507 { simulation.coverage[.httpDiskFull] += 1 }
         // The client of history judges the rejection of a time.
-        if [0, 400, 405, 413, 500].contains(response.status) && !response.body.contains(#""candidates""#)
+        if [0, 400, 405, 413, 500, 501].contains(response.status) && !response.body.contains(#""candidates""#)
             || !profile.usesTokens && [401, 403].contains(response.status)
-            || response.status == 501 && request.level <= profile.firstLevel
         {
             fail(request, response)
         }
@@ -241,21 +239,20 @@ final class HTTPWorkload {
         return result ?? nil
     }
 
-    /// Every node gives the same response, also to a request that the cluster's level does not allow.
     private func proveEveryNodeServes() {
         if profile.raisesLevel, level < .newest { simulation.fail("the level stays at \(level)") }
         let requests = [
-            HTTPCall("PUT", "/raw/calm", "1"), HTTPCall("PUT", "/raw/calm?ttl=1", "1", level: .lifetimes),
-            HTTPCall("POST", "/lease", #"{"ttl":1}"#, level: .lifetimes).withKey("calm", level: .lifetimes),
+            HTTPCall("PUT", "/raw/calm", "1"), HTTPCall("PUT", "/raw/calm?ttl=1", "1"),
+            HTTPCall("POST", "/lease", #"{"ttl":1}"#).withKey("calm"),
             HTTPCall("PUT", "/raw/once", "1").withKey("once"), HTTPCall("GET", "/raw/calm"), HTTPCall("GET", "/lease"),
-            HTTPCall("POST", "/raw/count?increment=1", level: .counters),
-            HTTPCall("POST", "/v3/kv/put", #"{"key":"\#("calm".base64)"}"#, level: .counters),
+            HTTPCall("POST", "/raw/count?increment=1"),
+            HTTPCall("POST", "/v3/kv/put", #"{"key":"\#("calm".base64)"}"#),
             HTTPCall("GET", "/readyz"), HTTPCall("GET", "/health"), HTTPCall("GET", "/cluster/members"),
         ]
         for node in simulation.nodes {
             for request in requests where simulation.violation == nil {
                 let response = callNow(request, at: node)
-                if response?.status != (request.level <= level ? 200 : 501) {
+                if response?.status != 200 {
                     fail(request, response, "at \(node.nodeName) of a calm cluster at level \(level)")
                 }
             }
@@ -283,7 +280,7 @@ final class HTTPWorkload {
             }
         }
         waitUntilEmpty(leftovers)
-        guard level >= .cleanup, simulation.violation == nil else { return }
+        guard simulation.violation == nil else { return }
         for process in processes {
             if process.engine.statistics.counters.staleRecords > 0 { simulation.coverage[.staleRecords] = 1 }
             simulation.ask(.mergeTables, at: process.node.position)
@@ -312,7 +309,7 @@ final class HTTPWorkload {
         if process.board.metrics.pinnedStates > 0 { return "pinned states" }
         // The configuration, the clock and the summary of idempotency keys remain.
         let records = (try? ClusterModel(of: process.engine))?.records ?? .max
-        return records > 4 && level >= .cleanup ? "\(records) records" : nil
+        return records > 4 ? "\(records) records" : nil
     }
 }
 
@@ -322,24 +319,19 @@ struct HTTPCall {
     let target: String
     let body: String
     var headers: [String] = []
-    /// The lowest level at which the cluster accepts it.
-    var level: Level
     /// When the client gives up, in microseconds.
     var timeout: UInt64 = 4_000_000
     var mayBreak = true
 
-    init(_ method: String, _ target: String, _ body: String = "", level: Level = .first) {
+    init(_ method: String, _ target: String, _ body: String = "") {
         self.method = method
         self.target = target
         self.body = body
-        self.level = level
     }
 
-    /// - Parameter level: the level that the request needs with the key.
-    func withKey(_ key: String, level: Level = .idempotencyKeys) -> HTTPCall {
+    func withKey(_ key: String) -> HTTPCall {
         var call = self
         call.headers.append("Idempotency-Key: \(key)")
-        call.level = max(call.level, level)
         return call
     }
 

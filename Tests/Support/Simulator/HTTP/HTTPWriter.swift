@@ -45,11 +45,10 @@ final class HTTPWriter {
             writes.append(write)
             guard !workload.chance(4) else { return reuseKey(tag) }
             if workload.chance(50) {
-                let isLease = write.request.target.hasPrefix("/lease")
-                write.request = write.request.withKey(tag, level: isLease ? .lifetimes : .idempotencyKeys)
+                write.request = write.request.withKey(tag)
                 write.isIdempotent = true
             }
-            attempt(write, since: simulation.now, isExact: isExact(write))
+            attempt(write, since: simulation.now)
         }
     }
 
@@ -62,7 +61,7 @@ final class HTTPWriter {
         switch workload.draw(0...10) {
         case 0, 1: return Write(HTTPCall("PUT", "/raw/\(key)?\(forward)", value), tag: tag)
         case 2, 3:
-            return Write(HTTPCall("PUT", "/raw/\(key)?ttl=\(ttl)&\(forward)", value, level: .lifetimes), tag: tag)
+            return Write(HTTPCall("PUT", "/raw/\(key)?ttl=\(ttl)&\(forward)", value), tag: tag)
         case 4:
             var call = HTTPCall("PUT", "/kv/\(key.base64)?\(forward)", #"{"value":"\#(value.base64)"}"#)
             if workload.chance(50) { call.headers = [workload.pick("If-Match: *", "If-None-Match: *")] }
@@ -80,20 +79,14 @@ final class HTTPWriter {
                 """
             return Write(HTTPCall("POST", "/kv/txn?\(forward)", body), tag: tag)
         case 8:
-            return Write(HTTPCall("POST", "/lease", #"{"ttl":\#(workload.pick(1, 2))}"#, level: .lifetimes), tag: nil)
+            return Write(HTTPCall("POST", "/lease", #"{"ttl":\#(workload.pick(1, 2))}"#), tag: nil)
         default:
             let target = "/kv/range?prefix=\(key.prefix(4))&limit=\(workload.pick(1, 2, 100))&\(forward)"
             return Write(HTTPCall("DELETE", target), tag: nil)
         }
     }
 
-    /// Whether a replay of a write that begins now must equal its original. Some need level 5 for that.
-    private func isExact(_ write: Write) -> Bool {
-        let needsFingerprint = ["/lease", "/kv/range"].contains { write.request.target.hasPrefix($0) }
-        return !needsFingerprint || workload.profile.firstLevel >= .cleanup
-    }
-
-    private func attempt(_ write: Write, since: UInt64, isExact: Bool) {
+    private func attempt(_ write: Write, since: UInt64) {
         let floor = workload.acknowledged
         workload.call(write.request, at: workload.anyNode()) { [self] response in
             let isDecided = response?.status == 200 || response?.status == 412
@@ -101,10 +94,10 @@ final class HTTPWriter {
             let mayRetry = write.isIdempotent && simulation.now < since + Self.retryTime
             guard isDecided, let response else {
                 guard mayRetry, write.mayHaveApplied else { return next() }
-                return workload.after(1_000...100_000) { [self] in attempt(write, since: since, isExact: isExact) }
+                return workload.after(1_000...100_000) { [self] in attempt(write, since: since) }
             }
             if response.status == 200 { check(response, to: write, floor: floor) }
-            guard mayRetry, isExact, workload.chance(50) else { return next() }
+            guard mayRetry, workload.chance(50) else { return next() }
             workload.after(0...300_000) { [self] in replay(write, original: response) }
         }
     }
@@ -227,9 +220,7 @@ final class BulkWriter {
         if workload.profile.outrunsExpiry, round <= 2 { return write(from: 0, .expiry) }
         // Few runs have many keys, and only those make expiry fall behind.
         let isBacklog = round == 1 && workload.profile.bulkKeys > 1_000
-        let fate: Fate =
-            workload.level < .lifetimes
-            ? .none : isBacklog ? .expiry : workload.pick(.expiry, .expiry, .leases, .longTTL, .none)
+        let fate: Fate = isBacklog ? .expiry : workload.pick(.expiry, .expiry, .leases, .longTTL, .none)
         workload.after(0...400_000) { [self] in write(from: 0, fate) }
     }
 
@@ -247,7 +238,7 @@ final class BulkWriter {
         case .expiry: write(from: first, fate, #","ttl":1"#)
         case .longTTL: write(from: first, fate, #","ttl":3600"#)
         case .leases:
-            workload.call(HTTPCall("POST", "/lease", #"{"ttl":1}"#, level: .lifetimes), at: workload.anyNode()) {
+            workload.call(HTTPCall("POST", "/lease", #"{"ttl":1}"#), at: workload.anyNode()) {
                 [self] in
                 write(from: first, fate, $0?.leaseID.map { #","lease":\#($0)"# } ?? "")
             }
@@ -260,7 +251,7 @@ final class BulkWriter {
         let value = "r\(round)".base64
         let puts = numbers.map { #"{"op":"put","key":"\#(Self.key($0).base64)","value":"\#(value)"\#(field)}"# }
         let body = #"{"then":[\#(puts.joined(separator: ","))]}"#
-        let call = HTTPCall("POST", "/kv/txn?forward=true", body, level: field.isEmpty ? .transactions : .lifetimes)
+        let call = HTTPCall("POST", "/kv/txn?forward=true", body)
         workload.call(call, at: workload.anyNode()) { [self] _ in
             workload.after(0...1_000) { [self] in write(from: numbers.upperBound, fate) }
         }

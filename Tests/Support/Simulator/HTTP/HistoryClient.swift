@@ -42,7 +42,7 @@ final class HistoryClient {
     }
 
     private func forget(through index: LogIndex, then proceed: @escaping () -> Void) {
-        workload.call(HTTPCall("DELETE", "/history?through=\(index)", level: .history), at: workload.anyNode()) {
+        workload.call(HTTPCall("DELETE", "/history?through=\(index)"), at: workload.anyNode()) {
             [self] response in
             if response?.status == 200 { forgotten = max(forgotten, index) }
             proceed()
@@ -51,7 +51,7 @@ final class HistoryClient {
 
     /// Passes on the body of a response, unless the request has failed or the state is gone with good reason.
     private func read(_ target: String, from point: HistoryPoint, _ check: @escaping (HistoryBody) -> String?) {
-        let call = HTTPCall("GET", target, level: .history)
+        let call = HTTPCall("GET", target)
         // A stale read may reach a node that has not applied the request to forget.
         let forgotten = target.contains("consistency=stale") ? 0 : forgotten
         let coverage = { [workload] (counter: Coverage.Counter) in workload.simulation.coverage[counter] += 1 }
@@ -168,7 +168,7 @@ final class HistoryClient {
                 ?? #"{"op":"delete","key":"\#(item.key.base64)"}"#
         }
         let body = #"{"if":[\#(conditions.joined(separator: ","))],"then":[\#(operations.joined(separator: ","))]}"#
-        let call = HTTPCall("POST", "/kv/txn", body, level: .history)
+        let call = HTTPCall("POST", "/kv/txn", body)
         workload.call(call, at: workload.anyNode()) { [self] response in
             if let response, response.body.contains(#""succeeded":true"#), let version = response.index("version") {
                 workload.simulation.coverage[counter] += 1

@@ -18,7 +18,7 @@ final class LogClient {
 
     private func fetch() {
         let target = "/cluster/log?consistency=linearizable" + (position.map { "&after=\($0)" } ?? "")
-        let call = HTTPCall("GET", target, level: .archive)
+        let call = HTTPCall("GET", target)
         let floor = workload.acknowledged
         workload.call(call, at: workload.anyNode()) { [self] response in
             if response?.status == 410 { position = nil }
@@ -43,9 +43,9 @@ final class LogClient {
         let index = page.last.index
         let call =
             switch index.rawValue % 4 {
-            case 0: HTTPCall("PUT", target + "0&lost=true", level: .backupReports)
-            case 1: HTTPCall("PUT", target + "\(index)&backup=\(index)&backup_time=1800000000", level: .backupReports)
-            default: HTTPCall("PUT", target + "\(index)", level: .archive)
+            case 0: HTTPCall("PUT", target + "0&lost=true")
+            case 1: HTTPCall("PUT", target + "\(index)&backup=\(index)&backup_time=1800000000")
+            default: HTTPCall("PUT", target + "\(index)")
             }
         workload.call(call, at: workload.anyNode()) { [self] response in
             if response?.status == 409 { workload.fail(call, response, "for its own log") }

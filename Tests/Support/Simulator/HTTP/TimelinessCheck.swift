@@ -127,19 +127,19 @@ final class LeaseHolder {
 
     func acquire() {
         workload.after(0...300_000) { [self] in
-            let grant = HTTPCall("POST", "/lease", #"{"ttl":2}"#, level: .lifetimes)
+            let grant = HTTPCall("POST", "/lease", #"{"ttl":2}"#)
             workload.call(grant, at: workload.anyNode()) { [self] response in
                 guard response?.status == 200, let id = response?.leaseID else { return acquire() }
                 lease = id
                 isUndisturbed = false
-                let attach = HTTPCall("PUT", "/raw/lock/\(number)?lease=\(id)", "held", level: .lifetimes)
+                let attach = HTTPCall("PUT", "/raw/lock/\(number)?lease=\(id)", "held")
                 workload.call(attach, at: workload.anyNode()) { [self] _ in renew() }
             }
         }
     }
 
     private func renew() {
-        var call = HTTPCall("POST", "/lease/renew", #"{"ids":[\#(lease)]}"#, level: .lifetimes)
+        var call = HTTPCall("POST", "/lease/renew", #"{"ids":[\#(lease)]}"#)
         call.mayBreak = false
         let node = workload.anyNode()
         let pauses = node.isPaused ? -1 : node.pauseCount
@@ -176,7 +176,7 @@ final class LeaseHolder {
 
     private func release() {
         guard workload.chance(50) else { return acquire() }
-        let call = HTTPCall("DELETE", "/lease/\(lease)", level: .lifetimes).withKey("end\(lease)", level: .lifetimes)
+        let call = HTTPCall("DELETE", "/lease/\(lease)").withKey("end\(lease)")
         workload.call(call, at: workload.anyNode()) { [self] _ in acquire() }
     }
 }

@@ -101,7 +101,7 @@ class _MirrorView(Host[MirrorRecipe]):
 
     @property
     def age(self) -> float:
-        """The seconds since a change or a confirmation arrived. A node sends one every second; before 0.6.0, every ten.
+        """The seconds since a change or a confirmation arrived. A node sends one every second.
 
         It shows a lost connection, but not a backlog: a line does not say when it was sent. If changes are made faster
         than the network or this process can take them, the state falls behind while `age` stays small.

@@ -61,7 +61,6 @@ class WatchReader:
         # That of the current stream, which after a restore differs from that of the position until a reset.
         self._cluster: str | None = None
         self._stream: Stream | None = None
-        self._has_frequent_progress = False
         self._silence = PROGRESS_SILENCE
         self._backoff = Backoff()
         self._lines = deque[bytes]()
@@ -152,22 +151,18 @@ class WatchReader:
 
     async def _open(self) -> Stream:
         router = self._router.branch(timeout=min(self._router.timeout, OUTAGE_TIME) if self.has_begun else None)
-        # Each stream asks anew, because the nodes of a cluster are upgraded one at a time.
-        self._has_frequent_progress = True
+        path = target(
+            "/kv/watch", since=self._position, initial=self._wants_state, progress=PROGRESS_INTERVAL, **self._keys
+        )
         while True:
-            progress = PROGRESS_INTERVAL if self._has_frequent_progress else None
-            path = target("/kv/watch", since=self._position, initial=self._wants_state, progress=progress, **self._keys)
             try:
                 return await router.open_stream(Request("GET", path, reads_past=True, is_stream=True))
             except Error as error:
-                if self._has_frequent_progress and error.code == "bad_request" and "progress" in str(error):
-                    self._has_frequent_progress = False
-                elif self.has_begun and is_temporary(error):
-                    self._warning.warn(error)
-                    router.route.move_past(router.route.position, router.route.turn)
-                    await router.runtime.sleep(self._backoff.next())
-                else:
+                if not (self.has_begun and is_temporary(error)):
                     raise
+                self._warning.warn(error)
+                router.route.move_past(router.route.position, router.route.turn)
+                await router.runtime.sleep(self._backoff.next())
 
     async def _read_line(self, stream: Stream) -> Json:
         connection = stream.connection
@@ -186,8 +181,8 @@ class WatchReader:
         return line
 
     async def _read_piece(self, stream: Stream) -> bytes:
-        # An older node is often silent, and any may be while it lists the state. A probe tells that from a freeze.
-        expects_progress = self._has_frequent_progress and self._position is not None
+        # A node may be silent while it lists the state. A probe tells that from a freeze.
+        expects_progress = self._position is not None
         patience = self._silence if expects_progress else self._silence / 2
         deadline = now() + MAX_STREAM_SILENCE
         while True:

@@ -169,7 +169,7 @@ final class EtcdLockWaiter {
                 return write(release([keys.holder], at: written.version), context)
             }
             own.key = nil
-            prepareUndo(of: written.version, context)
+            prepareUndo(of: written.version)
             return respondIfFirst(holding: taken, at: written.version)
         }
     }
@@ -186,9 +186,7 @@ final class EtcdLockWaiter {
             then: (taken + [ownershipKey]).map { .delete(key: $0) })
     }
 
-    private func prepareUndo(of version: LogIndex, _ context: RequestContext) {
-        // Older members confirm a lock without writing, so a retry there could hold what is being given back.
-        guard context.host.service.status.level >= .backupReports else { return }
+    private func prepareUndo(of version: LogIndex) {
         // The lock's name may belong to data by then.
         own.undo = [[keys.holder, keys.name], [keys.holder]].map { release($0, at: version) }
     }
@@ -204,7 +202,7 @@ final class EtcdLockWaiter {
         return .write(context.forwarding(Proposal(transaction))) { [self] written, context throws(HTTPFailure) in
             guard try written.transaction().decision.outcome == .then else { return inspect() }
             // Without its ownership key, the lease had unlocked. Otherwise its client may rely on an earlier grant.
-            if ownershipCreated == 0 { prepareUndo(of: written.version, context) }
+            if ownershipCreated == 0 { prepareUndo(of: written.version) }
             return respondIfFirst(holding: taken, at: written.version)
         }
     }

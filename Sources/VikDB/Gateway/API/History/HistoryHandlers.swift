@@ -22,8 +22,8 @@ struct HistoryHandler: RequestHandler {
         var query: VersionQuery = request.query
         query.since = since
         let options = try context.readOptions(request.parameters, at: last, since)
-        return .read(.versions(query, at: last), options) { [request] read, context in
-            .respond(.versions(read.value, of: request, index: read.index, level: context.host.status.level))
+        return .read(.versions(query, at: last), options) { [request] read, _ in
+            .respond(.versions(read.value, of: request, index: read.index))
         }
     }
 }

@@ -3,7 +3,7 @@ import VikService
 import VikWire
 
 extension Response {
-    static func versions(_ page: VersionPage, of request: HistoryRequest, index: LogIndex, level: Level) -> Response {
+    static func versions(_ page: VersionPage, of request: HistoryRequest, index: LogIndex) -> Response {
         let hasValues = !request.query.isKeysOnly
         return .success(capacity: estimatedBytes(of: page)) { json in
             json.objects("items", page.items) { json, item in
@@ -16,11 +16,9 @@ extension Response {
             if let since = page.since { json.field("since", since) }
             json.writeFields(of: page.extent)
             guard let next = page.next else { return }
-            // The next page may be read at another member, and older ones reject this parameter.
-            let oldest = level >= .labelRuns ? page.extent.oldest : nil
             json.field("more", true)
             json.field("next_path") { path in
-                request.writeNextPath(next, since: page.since, oldest: oldest, at: index, into: &path)
+                request.writeNextPath(next, since: page.since, oldest: page.extent.oldest, at: index, into: &path)
             }
         }
     }

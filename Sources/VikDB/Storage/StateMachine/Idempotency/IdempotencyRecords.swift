@@ -72,12 +72,6 @@ package struct RememberedKey: Equatable {
         return [UInt8](bigEndian: time.rawValue | Self.ownerFlag, end.rawValue, owner.rawValue) + key
     }
 
-    /// Whether an encoded key has an owner. The time is big-endian, so its flag is in the first byte.
-    static func hasOwner(_ bytes: some Collection<UInt8>) -> Bool {
-        let highestByte: UInt64 = UInt64(bytes.first ?? 0) << 56
-        return highestByte & ownerFlag != 0
-    }
-
     /// Returns nil if `bytes` is not a valid encoding.
     package init?(_ bytes: some Collection<UInt8>) {
         var buffer = ByteBuffer(bytes: bytes)

@@ -59,8 +59,9 @@ extension FlagValues {
     }
 
     static func level(_ text: String) throws -> Level {
-        guard let number = UInt16(text), let level = Level(rawValue: number) else {
-            throw ValidationError("expected a level from \(Level.first) to \(Level.newest)")
+        guard let number = UInt16(text), let level = Level(rawValue: number), level >= .oldest else {
+            throw ValidationError(
+                "expected a level from \(Level.oldest) to \(Level.newest); to let it rise, remove the flag")
         }
         return level
     }

@@ -39,7 +39,7 @@ struct ReplicationFlags: ParsableArguments {
             "level",
             "Highest cluster level that this node allows. It keeps the cluster from using a new release's "
                 + "data formats, so that all nodes can be downgraded. GET /cluster/status shows the current cluster "
-                + "level. From \(Level.first) to \(Level.newest).",
+                + "level. From \(Level.oldest) to \(Level.newest).",
             default: "\(Level.newest)"),
         transform: FlagValues.level)
     var holdLevel: Level = .newest

@@ -2444,8 +2444,7 @@ components:
       in: header
       description: |
         Makes the write take effect once, however often and wherever it is sent. The key is 1 to 255 ASCII characters;
-        surrounding quotes are ignored. The header has no effect on reads and lease renewals, nor on other lease
-        requests below cluster level 5.
+        surrounding quotes are ignored. The header has no effect on reads and lease renewals.
       schema: {type: string, minLength: 1, maxLength: 255, pattern: '^[!#-~]([ -~]*[!#-~])?$'}
       example: 3b241101-e2bb-4255-8caf-4136c566a962
     IdempotencySince:
@@ -3509,7 +3508,7 @@ components:
             peers:
               description: |
                 This node's links with the other members or, before the first election, with the other entries of
-                `-cluster`. Absent while the node waits to be added, and before version 0.7.
+                `-cluster`. Absent while the node waits to be added.
               type: array
               items: {$ref: "#/components/schemas/Peer"}
             peer_security:

@@ -141,8 +141,10 @@ import VikWire
 
     @Test func oldStoreRisesWithOnlyAMajorityAndBeforeAnyWrite() throws {
         let node = try ShellHarness(members: 3)
-        let stored = Entry(term: 1, index: 1, Proposal(.configuration, node.configuration.encoded()))
-        node.append([stored], term: 1, commit: 1, from: 2)
+        let stored = Entry(index: 1, term: 1, kind: .configuration, payload: node.configuration.encoded())
+        node.step(
+            .append(AppendRequest(term: 1, previousIndex: 0, previousTerm: 0, commit: 1, entries: [stored])), from: 2)
+        node.run(.log, .apply)
         try #require(node.core.configuration?.level == .first)
 
         while node.core.role == .follower { node.tick() }

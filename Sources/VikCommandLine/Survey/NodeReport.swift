@@ -1,3 +1,5 @@
+import VikWire
+
 /// A node's response to `GET /cluster/status`.
 package struct NodeReport: Decodable, Sendable {
     package struct Member: Decodable, Comparable, Sendable {
@@ -26,12 +28,11 @@ package struct NodeReport: Decodable, Sendable {
 
         /// The API path of the member with this name.
         package static func path(of nodeName: String) -> String {
-            nodeName.utf8.reduce(into: "/cluster/members/") { path, byte in
-                let isPlain =
-                    byte == UInt8(ascii: "-") || (UInt8(ascii: "0")...UInt8(ascii: "9")).contains(byte)
+            let name: String = Hex.percentEncode(nodeName.utf8) { byte in
+                byte == UInt8(ascii: "-") || (UInt8(ascii: "0")...UInt8(ascii: "9")).contains(byte)
                     || (UInt8(ascii: "a")...UInt8(ascii: "z")).contains(byte | 0x20)
-                path += isPlain ? String(UnicodeScalar(byte)) : "%" + (byte < 16 ? "0" : "") + String(byte, radix: 16)
             }
+            return "/cluster/members/" + name
         }
     }
 

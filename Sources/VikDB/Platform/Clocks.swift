@@ -24,16 +24,14 @@ package enum WallClock {
         text(ofSecond: Int(min(time, .latest).seconds)) + "Z"
     }
 
-    private static func text(ofSecond second: Int) -> String {
-        var second = second
+    /// Formats seconds since 1970 in UTC, with `strftime`. Names are English, since no program here sets a locale.
+    package static func text(ofSecond second: Int, format: String = "%04Y-%m-%dT%T") -> String {
+        var second: Int = second
         var fields = tm()
         gmtime_r(&second, &fields)
-        let date = [
-            String(fields.tm_year + 1900, width: 4), String(fields.tm_mon + 1, width: 2),
-            String(fields.tm_mday, width: 2),
-        ]
-        let time = [fields.tm_hour, fields.tm_min, fields.tm_sec].map { String($0, width: 2) }
-        return date.joined(separator: "-") + "T" + time.joined(separator: ":")
+        return String(unsafeUninitializedCapacity: 64) { buffer in
+            buffer.withMemoryRebound(to: CChar.self) { strftime($0.baseAddress!, $0.count, format, &fields) }
+        }
     }
 }
 

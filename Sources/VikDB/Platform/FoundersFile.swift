@@ -27,7 +27,10 @@ package struct FoundersFile: Sendable {
         let size = try file.size()
         guard size <= Self.maxBytes else { throw .incompatible(path: path, reason: "is too large for a list of nodes") }
         let bytes = try file.bytes(at: 0, count: Int(size))
-        return String(decoding: SavedText.plain(Array(bytes.readableBytesView)), as: UTF8.self)
+        guard let text = SavedText.decode(utf8: bytes.readableBytesView) else {
+            throw .incompatible(path: path, reason: "is not text in UTF-8")
+        }
+        return text
     }
 
     /// An entry that is applied is also durable, so from then on the store itself names the members.

@@ -234,12 +234,7 @@ private final class PosixFile: File {
 
     func write(_ bytes: UnsafeRawBufferPointer, at offset: UInt64) throws(StorageError) {
         defer { JobProgress.noteStep() }
-        var done = 0
-        while done < bytes.count {
-            let rest = UnsafeRawBufferPointer(rebasing: bytes[done...])
-            let count = pwrite(descriptor, rest.baseAddress, rest.count, Int(offset) + done)
-            if count > 0 { done += count } else if count == 0 || errno != EINTR { throw failure("write", path) }
-        }
+        if let code = writeAll(bytes, to: descriptor, at: Int(offset)) { throw failure("write", path, code) }
     }
 
     func allocate(_ size: UInt64) throws(StorageError) {

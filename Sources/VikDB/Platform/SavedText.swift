@@ -1,19 +1,18 @@
-/// Normalizes text files saved by editors and shells.
-package enum SavedText {
-    private static let byteOrderMark: [UInt8] = [0xEF, 0xBB, 0xBF]
+import FoundationEssentials
 
-    /// The text in UTF-8, without byte order marks. PowerShell writes UTF-16 when output is redirected to a file.
-    package static func plain(_ bytes: [UInt8]) -> [UInt8] {
-        switch (bytes.first, bytes.dropFirst().first) {
-        case (0xFF, 0xFE): plain(utf16: bytes) { low, high in UInt16(high) << 8 | UInt16(low) }
-        case (0xFE, 0xFF): plain(utf16: bytes) { high, low in UInt16(high) << 8 | UInt16(low) }
-        // Concatenated files have byte order marks in the middle too.
-        default: bytes.contains(byteOrderMark[0]) ? bytes.replacing(byteOrderMark, with: []) : bytes
-        }
+/// Reads the text of files that people edit, without the byte order marks that concatenated ones have in the middle.
+package enum SavedText {
+    /// Why a result is nil.
+    package static let objection: String =
+        "it is not text in UTF-8 or, unless it is piped, in UTF-16 with a byte order mark; save it as UTF-8"
+
+    /// A regular file in UTF-8, or in the UTF-16 that PowerShell writes when output is redirected.
+    package static func read(_ path: String) -> String? {
+        var encoding: String.Encoding = .utf8
+        return (try? String(contentsOfFile: path, usedEncoding: &encoding))?.replacing("\u{FEFF}", with: "")
     }
 
-    private static func plain(utf16 bytes: [UInt8], _ unit: (UInt8, UInt8) -> UInt16) -> [UInt8] {
-        let units = stride(from: 2, to: bytes.count - 1, by: 2).map { unit(bytes[$0], bytes[$0 + 1]) }
-        return Array(String(decoding: units, as: UTF16.self).utf8)
+    package static func decode(utf8 bytes: some Sequence<UInt8>) -> String? {
+        String(validating: bytes, as: UTF8.self)?.replacing("\u{FEFF}", with: "")
     }
 }

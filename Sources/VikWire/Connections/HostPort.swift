@@ -1,3 +1,5 @@
+import Glibc
+
 /// A network address as in flags, configurations and handshakes: `host:port`, with brackets around an IPv6 address.
 ///
 /// Only characters that are valid in a host are accepted, so that an address from a peer can be copied into a
@@ -93,18 +95,18 @@ extension HostPort {
     }
 
     /// Whether this is `0.0.0.0` or `[::]`, which stand for all interfaces and cannot be connected to.
-    package var isUnspecified: Bool { ["0.0.0.0", "0:0:0:0:0:0:0:0"].contains(canonical.host) }
+    package var isUnspecified: Bool { ["0.0.0.0", "::"].contains(canonical.host) }
 
     /// Whether the host is `localhost` or a loopback address.
     package var isLoopback: Bool {
         let host: String = canonical.host
-        return isNumeric ? host.hasPrefix("127.") || host == "0:0:0:0:0:0:0:1" : host == "localhost"
+        return isNumeric ? host.hasPrefix("127.") || host == "::1" : host == "localhost"
     }
 
     /// Whether the host is an IP address, not a name.
     package var isNumeric: Bool {
         let host = canonical.host
-        return host.utf8.contains(UInt8(ascii: ":")) || Self.number(host) != nil
+        return host.utf8.contains(UInt8(ascii: ":")) || inet_aton(host, nil) != 0
     }
 
     /// Whether two addresses from configurations are the same, however they are spelled.
@@ -115,71 +117,23 @@ extension HostPort {
     }
 
     private static func canonicalHost(_ host: String) -> String {
-        if host.utf8.contains(UInt8(ascii: ":")) {
-            guard let groups = groups(host[...]) else { return host.lowercased() }
-            // An IPv4-mapped IPv6 address.
-            if groups[..<5].allSatisfy({ $0 == 0 }), groups[5] == 0xFFFF {
-                return dotted(UInt32(groups[6]) << 16 | UInt32(groups[7]))
-            }
-            return groups.map { String($0, radix: 16) }.joined(separator: ":")
+        let name: String = host.lowercased()
+        var long = in6_addr()
+        if inet_pton(AF_INET6, name, &long) == 1 {
+            let text: String = text(of: &long, family: AF_INET6)
+            // An IPv4-mapped address stands for that IPv4 address.
+            return text.hasPrefix("::ffff:") && text.contains(".") ? String(text.trimmingPrefix("::ffff:")) : text
         }
-        let name = (host.utf8.last == UInt8(ascii: ".") ? String(host.dropLast()) : host).lowercased()
-        return number(name).map(dotted) ?? name
+        let relative: String = name.hasSuffix(".") && !name.contains(":") ? String(name.dropLast()) : name
+        // Like the resolver, this accepts fewer than four numbers, and octal and hexadecimal ones.
+        var short = in_addr()
+        return inet_aton(relative, &short) != 0 ? text(of: &short, family: AF_INET) : relative
     }
 
-    private static func dotted(_ address: UInt32) -> String {
-        [24, 16, 8, 0].map { "\(address >> UInt32($0) & 0xFF)" }.joined(separator: ".")
-    }
-
-    /// Parses an IPv4 address as `inet_aton` does: one to four numbers, in octal after `0` and hexadecimal after `0x`,
-    /// the last of which fills the remaining bytes.
-    private static func number(_ text: String) -> UInt32? {
-        let parts = text.split(separator: ".", omittingEmptySubsequences: false)
-        guard (1...4).contains(parts.count) else { return nil }
-        var address: UInt64 = 0
-        for (place, part) in parts.enumerated() {
-            let digits = part.utf8
-            guard let first = digits.first, (UInt8(ascii: "0")...UInt8(ascii: "9")).contains(first) else { return nil }
-            let parsed =
-                part.hasPrefix("0x")
-                ? UInt64(part.dropFirst(2), radix: 16) : UInt64(part, radix: digits.count > 1 && first == 0x30 ? 8 : 10)
-            let isLast = place == parts.count - 1
-            let bits = isLast ? UInt64(8 * (4 - place)) : 8
-            guard let parsed, parsed < 1 << bits else { return nil }
-            address = address << bits | parsed
+    private static func text(of address: UnsafeRawPointer, family: Int32) -> String {
+        withUnsafeTemporaryAllocation(of: CChar.self, capacity: Int(INET6_ADDRSTRLEN)) { buffer in
+            String(cString: inet_ntop(family, address, buffer.baseAddress, socklen_t(buffer.count)))
         }
-        return UInt32(address)
-    }
-
-    /// The eight groups of an IPv6 address, or nil if `text` is not one.
-    private static func groups(_ text: Substring) -> [UInt16]? {
-        let marks = text.indices.filter { text[$0...].hasPrefix("::") }
-        guard let mark = marks.first else {
-            let all = run(text)
-            return all?.count == 8 ? all : nil
-        }
-        guard marks.count == 1 else { return nil }
-        guard let front = run(text[..<mark]), let back = run(text[text.index(mark, offsetBy: 2)...]),
-            front.count + back.count < 8
-        else { return nil }
-        return front + Array(repeating: 0, count: 8 - front.count - back.count) + back
-    }
-
-    /// Parses groups separated by colons, the last of which may be an IPv4 address.
-    private static func run(_ text: Substring) -> [UInt16]? {
-        guard !text.isEmpty else { return [] }
-        var groups: [UInt16] = []
-        let parts = text.split(separator: ":", omittingEmptySubsequences: false)
-        for (place, part) in parts.enumerated() {
-            if place == parts.count - 1, part.contains(".") {
-                guard part.split(separator: ".").count == 4, let address = number(String(part)) else { return nil }
-                groups += [UInt16(address >> 16), UInt16(address & 0xFFFF)]
-            } else {
-                guard (1...4).contains(part.utf8.count), let group = UInt16(part, radix: 16) else { return nil }
-                groups.append(group)
-            }
-        }
-        return groups
     }
 }
 

@@ -58,10 +58,7 @@ extension Right: CustomStringConvertible {
     }
 
     package static func text(of key: some Sequence<UInt8>) -> String {
-        key.map { byte in
-            let isPlain = 0x21...0x7E ~= byte && !",%*".utf8.contains(byte)
-            return isPlain ? String(UnicodeScalar(byte)) : "%" + String(byte, radix: 16, width: 2).uppercased()
-        }.joined()
+        Hex.percentEncode(key) { 0x21...0x7E ~= $0 && !",%*".utf8.contains($0) }
     }
 }
 

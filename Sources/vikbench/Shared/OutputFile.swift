@@ -1,6 +1,7 @@
 import FoundationEssentials
 import Glibc
 import VikDB
+import VikPlatform
 
 /// Where a report goes: a file named by a flag, or a standard stream.
 struct OutputFile: Sendable {
@@ -57,12 +58,7 @@ struct OutputFile: Sendable {
     }
 
     private func write(_ text: String, to descriptor: Int32) throws {
-        var rest = Array(text.utf8)[...]
-        while !rest.isEmpty {
-            let count = rest.withUnsafeBytes { Glibc.write(descriptor, $0.baseAddress, $0.count) }
-            guard count >= 0 || errno == EINTR else { throw failure(errno) }
-            rest = rest.dropFirst(max(count, 0))
-        }
+        if let code = Array(text.utf8).withUnsafeBytes({ writeAll($0, to: descriptor) }) { throw failure(code) }
     }
 
     /// The error that writing to `path` would cause. It opens no existing file, which would end a pipe's reader.

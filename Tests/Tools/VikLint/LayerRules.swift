@@ -16,8 +16,9 @@ package struct LayerRules {
     private static let threadsAndClocks: Set<String> = [
         "Synchronization", "Executor", "ThreadExecutor", "PosixThread", "MonotonicClock", "WallClock",
     ]
-    /// No layer may link these large libraries.
+    /// It is too slow for the path of a request. Its essentials may read the files that a node starts from.
     private static let foundation: Set<String> = ["Foundation", "FoundationEssentials"]
+    private static let readersOfFiles: [String] = ["Sources/VikDB/Platform/", "Sources/VikDB/Network/Security/"]
 
     package static let vikDB = LayerRules(forbidding: [
         "Platform": eventLoops,
@@ -35,7 +36,8 @@ package struct LayerRules {
     package func findings(in sources: [SwiftSource]) -> [Finding] {
         sources.flatMap { source in
             let limits = forbidden.filter { source.path.hasPrefix("Sources/VikDB/\($0.key)/") }
-            return findings(in: source, of: Self.foundation, folder: source.layer)
+            let readsFiles: Bool = Self.readersOfFiles.contains(where: source.path.hasPrefix)
+            return findings(in: source, of: readsFiles ? ["Foundation"] : Self.foundation, folder: source.layer)
                 + limits.flatMap { findings(in: source, of: $0.value, folder: $0.key) }
         }
     }

@@ -1,3 +1,4 @@
+import Foundation
 import Testing
 import VikNetwork
 import VikTestSupport
@@ -12,6 +13,25 @@ import VikTestSupport
         authorities: [UInt8] = authority.files.certificate
     ) throws(CredentialsError) -> PeerCredentials {
         try PeerCredentials(certificate: certificate, key: key, authorities: authorities, secrets: [])
+    }
+
+    private static func read(_ contents: [UInt8]) throws -> [UInt8] {
+        try withTemporaryDirectory { directory in
+            try Data(contents).write(to: URL(filePath: directory + "/file"))
+            return try PrivateFile.readUnchecked(directory + "/file", maxBytes: 1 << 16)
+        }
+    }
+
+    @Test func fileInAnotherEncodingIsRejectedWithTheCause() {
+        let failure = #expect(throws: PrivateFile.Failure.self) { try Self.read([0x23, 0xE9, 0x0A] + Self.own.key) }
+        #expect(failure?.description.contains("save it as UTF-8") == true)
+    }
+
+    @Test func byteOrderMarkOfAConcatenatedFileHidesNoCertificate() throws {
+        let mark: [UInt8] = [0xEF, 0xBB, 0xBF]
+        let file = try Self.read(
+            mark + CertificateAuthority().files.certificate + mark + Self.authority.files.certificate)
+        #expect(try Self.credentials(authorities: file).objectionOfPeers == nil)
     }
 
     private static let spellings: [(name: String, spell: @Sendable (String) -> [UInt8])] = [
@@ -34,7 +54,7 @@ import VikTestSupport
 
     @Test(arguments: spellings.indices) func pemFilesAreReadRegardlessOfEncodingAndWhitespace(index: Int) throws {
         let (name, spell) = Self.spellings[index]
-        func spelled(_ text: [UInt8]) -> [UInt8] { spell(String(decoding: text, as: UTF8.self)) }
+        func spelled(_ text: [UInt8]) throws -> [UInt8] { try Self.read(spell(String(decoding: text, as: UTF8.self))) }
         let credentials = try Self.credentials(
             certificate: spelled(Self.own.certificate), key: spelled(Self.own.key),
             authorities: spelled(Self.authority.files.certificate))

@@ -1,3 +1,4 @@
+import Foundation
 import Testing
 import VikNetwork
 import VikTestSupport
@@ -34,10 +35,13 @@ import VikTestSupport
             [0xFF, 0xFE] + units.flatMap { unit -> [UInt8] in [UInt8(unit & 0xFF), UInt8(unit >> 8)] },
             [0xFE, 0xFF] + units.flatMap { unit -> [UInt8] in [UInt8(unit >> 8), UInt8(unit & 0xFF)] },
         ]
-        for file in files {
-            #expect(try ClusterSecret.parse(file).map(\.fingerprint) == expected)
+        try withTemporaryDirectory { directory in
+            for file in files {
+                try Data(file).write(to: URL(filePath: directory + "/secret"))
+                let text = try PrivateFile.readUnchecked(directory + "/secret", maxBytes: 1_000)
+                #expect(try ClusterSecret.parse(text).map(\.fingerprint) == expected)
+            }
         }
-        #expect(throws: SecretError.missing) { try ClusterSecret.parse([0xFF, 0xFE]) }
     }
 
     /// Different encodings of the same bytes are the same secret.

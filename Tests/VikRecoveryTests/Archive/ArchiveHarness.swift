@@ -21,8 +21,6 @@ final class ArchiveHarness: ArchiveSource, ArchiveStorage, @unchecked Sendable {
     var faults = 0
     var rejectsBackups = false
     var rejectsDeletions = false
-    /// Whether the cluster's level allows reports about full backups.
-    var isUpgraded = true
     /// Whether each report is checked by restoring its index.
     var checksReports = false
     /// Where the archive is. Another path stands for a disk that is not mounted.
@@ -145,7 +143,7 @@ final class ArchiveHarness: ArchiveSource, ArchiveStorage, @unchecked Sendable {
         try attempt { [self] in
             guard report.cluster == cluster.id else { return }
             reported = max(reported, report.index)
-            reportedBackup = isUpgraded ? report.backup : nil
+            reportedBackup = report.backup
             try! cluster.append(Proposal(ArchiveCommand.archived(through: report.index, backup: reportedBackup)))
         }
     }

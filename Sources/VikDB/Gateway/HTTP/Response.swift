@@ -1,5 +1,6 @@
 import Glibc
 import NIOCore
+import VikPlatform
 import VikWire
 
 /// How a response ends: whether the connection stays open, and whether the body is omitted.
@@ -248,20 +249,8 @@ extension ByteBuffer {
 
 /// The date format of HTTP (IMF-fixdate, RFC 9110, 5.6.7).
 enum HTTPDate {
-    private static let days = ["Sun", "Mon", "Tue", "Wed", "Thu", "Fri", "Sat"]
-    private static let months = [
-        "Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec",
-    ]
-
     /// - Parameter seconds: since 1970.
-    static func text(_ seconds: Int) -> String {
-        var time = time_t(seconds)
-        var parts = tm()
-        gmtime_r(&time, &parts)
-        func padded(_ number: Int32) -> String { number < 10 ? "0\(number)" : "\(number)" }
-        return "\(days[Int(parts.tm_wday)]), \(padded(parts.tm_mday)) \(months[Int(parts.tm_mon)]) "
-            + "\(parts.tm_year + 1_900) \(padded(parts.tm_hour)):\(padded(parts.tm_min)):\(padded(parts.tm_sec)) GMT"
-    }
+    static func text(_ seconds: Int) -> String { WallClock.text(ofSecond: seconds, format: "%a, %d %b %Y %T GMT") }
 }
 
 /// The header fields shared by all responses within the same second, encoded once.

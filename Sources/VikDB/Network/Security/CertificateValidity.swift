@@ -1,4 +1,5 @@
 import Glibc
+import VikPlatform
 
 /// The validity period of a certificate that connections rely on.
 package struct CertificateValidity: Sendable, Equatable {
@@ -31,12 +32,7 @@ package struct CertificateValidity: Sendable, Equatable {
 
     /// Formats seconds since 1970 as a UTC date and time.
     package static func date(_ seconds: Int) -> String {
-        var seconds = seconds
-        var fields = tm()
-        gmtime_r(&seconds, &fields)
-        func digits(_ number: Int32) -> String { (number < 10 ? "0" : "") + String(number) }
-        return "\(fields.tm_year + 1900)-\(digits(fields.tm_mon + 1))-\(digits(fields.tm_mday)) "
-            + "\(digits(fields.tm_hour)):\(digits(fields.tm_min)) UTC"
+        WallClock.text(ofSecond: seconds, format: "%F %R UTC")
     }
 }
 

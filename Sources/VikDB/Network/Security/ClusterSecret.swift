@@ -1,4 +1,5 @@
 import CVikOpenSSL
+import FoundationEssentials
 import VikPlatform
 import VikWire
 
@@ -33,9 +34,7 @@ package struct ClusterSecret: Sendable {
     /// Lets operators compare secrets across nodes. It does not help an attacker find the secret, which has at least 16
     /// random bytes.
     package var fingerprint: String {
-        Self.code(Array("vikdb fingerprint".utf8), key: key).prefix(4).map { byte in
-            (byte < 16 ? "0" : "") + String(byte, radix: 16)
-        }.joined()
+        Hex.encode(Self.code(Array("vikdb fingerprint".utf8), key: key).prefix(4))
     }
 
     package func isSame(as other: ClusterSecret) -> Bool { Self.areSame(key, other.key) }
@@ -72,7 +71,7 @@ extension ClusterSecret {
     package static func parse(_ file: [UInt8]) throws(SecretError) -> [ClusterSecret] {
         var secrets: [ClusterSecret] = []
         var known: Set<[UInt8]> = []
-        let lines = SavedText.plain(file).split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false)
+        let lines = file.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false)
         for (number, line) in zip(1..., lines) {
             let words = line.split { " \t\r".utf8.contains($0) }
             guard let word = words.first else { continue }
@@ -93,44 +92,21 @@ extension ClusterSecret {
         // Cryptographically secure on every platform.
         var generator = SystemRandomNumberGenerator()
         let bytes: [UInt8] = (0..<32).map { _ in generator.next() }
-        // libcrypto appends a NUL terminator.
-        var text = [UInt8](repeating: 0, count: 45)
-        let count = EVP_EncodeBlock(&text, bytes, Int32(bytes.count))
-        return String(decoding: text.prefix(Int(count)), as: UTF8.self)
+        return Data(bytes).base64EncodedString()
     }
 
     /// Text that is valid as both hex and Base64 is read as hex.
     private static func decoded(_ text: ArraySlice<UInt8>) -> [UInt8]? {
-        let digits = text.compactMap { Character(UnicodeScalar($0)).hexDigitValue }
-        guard digits.count == text.count else { return decoded(base64: text) }
-        guard digits.count % 2 == 0 else { return nil }
-        var bytes: [UInt8] = []
-        for position in stride(from: 0, to: digits.count, by: 2) {
-            let high: Int = digits[position]
-            let low: Int = digits[position + 1]
-            bytes.append(UInt8(high << 4 | low))
-        }
-        return bytes
+        text.allSatisfy { Character(UnicodeScalar($0)).isHexDigit } ? Hex.decode(text) : decoded(base64: text)
     }
 
-    /// Accepts the standard or the URL-safe alphabet, with or without padding.
+    /// Accepts the standard or the URL-safe alphabet, with or without padding. Unlike ``Base64``, it ignores stray bits
+    /// at the end, which secrets in use may have.
     private static func decoded(base64 text: ArraySlice<UInt8>) -> [UInt8]? {
-        let padding = UInt8(ascii: "=")
-        var digits = text.map { digit in
-            switch digit {
-            case UInt8(ascii: "-"): UInt8(ascii: "+")
-            case UInt8(ascii: "_"): UInt8(ascii: "/")
-            default: digit
-            }
-        }
-        for _ in 0..<2 where digits.last == padding { digits.removeLast() }
-        guard digits.count % 4 != 1, !digits.contains(padding) else { return nil }
-        let count = digits.count * 3 / 4
-        // libcrypto decodes whole groups of four. An A encodes six zero bits.
-        while digits.count % 4 != 0 { digits.append(UInt8(ascii: "A")) }
-        var bytes = [UInt8](repeating: 0, count: digits.count / 4 * 3)
-        guard EVP_DecodeBlock(&bytes, digits, Int32(digits.count)) == bytes.count else { return nil }
-        return Array(bytes.prefix(count))
+        var digits: String = String(decoding: text, as: UTF8.self).replacing("-", with: "+").replacing("_", with: "/")
+        for _ in 0..<2 where digits.hasSuffix("=") { digits.removeLast() }
+        guard digits.count % 4 != 1, !digits.contains("=") else { return nil }
+        return Data(base64Encoded: digits + String(repeating: "=", count: -digits.count & 3)).map(Array.init)
     }
 }
 

@@ -1,5 +1,3 @@
-import VikPlatform
-
 /// A block delimited by `-----BEGIN` and `-----END` lines.
 struct PEMBlock {
     /// Such as `CERTIFICATE`.
@@ -11,8 +9,7 @@ struct PEMBlock {
 
     /// Finds the blocks in a user-supplied file. Ignores whitespace and any text between blocks, such as the output of
     /// `openssl x509 -text`.
-    static func all(in file: [UInt8]) -> [PEMBlock] {
-        let text = SavedText.plain(file)
+    static func all(in text: [UInt8]) -> [PEMBlock] {
         let markers = text.split(separator: PEMMarker.dash).compactMap { PEMMarker($0, in: text) }
         return markers.indices.filter { markers[$0].isBegin }.map { place in
             let begin = markers[place]

@@ -2,6 +2,7 @@ import CVikOpenSSL
 import Glibc
 import NIOCore
 import VikPlatform
+import VikWire
 
 /// A certificate decoded by OpenSSL. It is immutable, and therefore thread-safe.
 final class ParsedCertificate: Sendable {
@@ -158,7 +159,7 @@ package struct PeerCertificate: Sendable {
     /// Distinguishes certificates with the same subject: a prefix of the SHA-256 printed by
     /// `openssl x509 -fingerprint -sha256`.
     package var shortFingerprint: String {
-        fingerprint.bytes.prefix(8).map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined()
+        Hex.encode(fingerprint.bytes.prefix(8))
     }
 
     /// The subject, such as `CN=backup,O=Example`; nil if it is empty.

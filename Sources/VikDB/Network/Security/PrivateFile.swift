@@ -19,6 +19,11 @@ package enum PrivateFile {
         package let description: String
     }
 
+    /// The first byte of DER.
+    private static let sequenceTag: UInt8 = 0x30
+    private static let derAdvice: String =
+        "it is not text; it may be in DER (convert with openssl x509 -inform der) or PKCS #12 (convert with openssl pkcs12)"
+
     /// Explains why others could read or have written the file, and how to fix that. Returns nil if it is private.
     ///
     /// - Parameter isPublic: others may read the file, but not modify it.
@@ -39,6 +44,8 @@ package enum PrivateFile {
         return nil
     }
 
+    /// The text of a file, in UTF-8.
+    ///
     /// - Parameter isPublic: others may read the file, such as a certificate, but not modify it.
     package static func read(_ path: String, maxBytes: Int, isPublic: Bool = false) throws(Failure) -> [UInt8] {
         // Without O_NONBLOCK, opening a FIFO would block.
@@ -53,7 +60,8 @@ package enum PrivateFile {
         if let objection = objection(to: file, in: folders, as: geteuid(), isPublic: isPublic) {
             throw Failure(description: objection)
         }
-        return try contents(descriptor, maxBytes: maxBytes)
+        // By now, the path may lead to a file that was not checked.
+        return try text(of: descriptor, at: "/proc/self/fd/\(descriptor)", maxBytes: maxBytes)
     }
 
     /// How a message names the file of a flag. Instead of a path, the flag may have been given the secret itself, so
@@ -65,12 +73,12 @@ package enum PrivateFile {
         return isPath ? "\(flag) \(path)" : "the file of \(flag)"
     }
 
-    /// Reads a file without checking its owner or permissions. Blocks on a pipe.
+    /// The same without checking its owner or permissions. Blocks on a pipe.
     package static func readUnchecked(_ path: String, maxBytes: Int) throws(Failure) -> [UInt8] {
         let descriptor = open(path, O_RDONLY | O_CLOEXEC | O_NOCTTY)
         guard descriptor >= 0 else { throw lastError() }
         defer { close(descriptor) }
-        return try contents(descriptor, maxBytes: maxBytes)
+        return try text(of: descriptor, at: path, maxBytes: maxBytes)
     }
 
     /// The real path of the open file, with symbolic links resolved.
@@ -85,6 +93,16 @@ package enum PrivateFile {
         let folder = path.splitAtLastSlash.directory ?? "."
         guard stat(folder, &status) == 0 else { throw lastError() }
         return Facts(status)
+    }
+
+    private static func text(of descriptor: Int32, at path: String, maxBytes: Int) throws(Failure) -> [UInt8] {
+        let bytes: [UInt8] = try contents(descriptor, maxBytes: maxBytes)
+        var status = stat()
+        let isRegular: Bool = fstat(descriptor, &status) == 0 && Facts(status).isRegular
+        guard let text = isRegular ? SavedText.read(path) : SavedText.decode(utf8: bytes) else {
+            throw Failure(description: bytes.first == sequenceTag ? derAdvice : SavedText.objection)
+        }
+        return Array(text.utf8)
     }
 
     private static func contents(_ descriptor: Int32, maxBytes: Int) throws(Failure) -> [UInt8] {

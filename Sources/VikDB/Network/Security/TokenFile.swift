@@ -12,7 +12,7 @@ package enum TokenFile {
 
     /// Reads `-root-token-file`. Returns nil if it is empty, or has only comments.
     package static func rootToken(at path: String) throws(PrivateFile.Failure) -> Token? {
-        let lines = SavedText.plain(try PrivateFile.read(path, maxBytes: maxBytes)).split { "\r\n".utf8.contains($0) }
+        let lines = try PrivateFile.read(path, maxBytes: maxBytes).split { "\r\n".utf8.contains($0) }
         let withoutComments = lines.filter { !isComment($0) }.joined(separator: [UInt8(ascii: "\n")])
         guard let text = try word(in: Array(withoutComments)) else { return nil }
         return try rootToken(text)
@@ -74,7 +74,7 @@ package enum TokenFile {
     }
 
     private static func word(in file: [UInt8]) throws(PrivateFile.Failure) -> [UInt8]? {
-        let words = SavedText.plain(file).split { " \t\r\n".utf8.contains($0) }
+        let words = file.split { " \t\r\n".utf8.contains($0) }
         guard words.count <= 1, words.joined().allSatisfy({ 0x21...0x7E ~= $0 }) else {
             throw PrivateFile.Failure(description: "expected one token in printable ASCII, and nothing else")
         }

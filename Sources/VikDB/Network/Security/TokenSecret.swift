@@ -9,13 +9,13 @@ package struct TokenSecret: Sendable {
     }
 
     package init(random bytes: [UInt8]) {
-        self.init(text: Self.hex(bytes).utf8)
+        self.init(text: Hex.encode(bytes).utf8)
     }
 
     /// What etcd's clients get in exchange for the secret. They log it, so it does not reveal the secret, and it cannot
     /// be computed from the stored hashes.
     package var session: TokenSecret {
-        TokenSecret(text: ("v3-" + Self.hex(Self.digest(of: "vikdb etcd session ".utf8 + text))).utf8)
+        TokenSecret(text: ("v3-" + Hex.encode(Self.digest(of: "vikdb etcd session ".utf8 + text))).utf8)
     }
 
     package var digest: [UInt8] { Self.digest(of: text) }
@@ -25,7 +25,6 @@ package struct TokenSecret: Sendable {
     package func revealed(for name: String) -> String { name + "." + String(decoding: text, as: UTF8.self) }
 
     private static func digest(of bytes: [UInt8]) -> [UInt8] { bytes.withUnsafeBytes { SHA256.digest(of: $0) } }
-    private static func hex(_ bytes: [UInt8]) -> String { bytes.map { String($0, radix: 16, width: 2) }.joined() }
 }
 
 extension TokenSecret: CustomStringConvertible, CustomReflectable {

@@ -187,15 +187,8 @@ final class UndoRecord {
     private static func write(_ bytes: Data, to descriptor: Int32, at offset: Int, _ path: String)
         throws(CommandFailure) -> Int
     {
-        var done = 0
-        while done < bytes.count {
-            let count = bytes.dropFirst(done).withUnsafeBytes {
-                pwrite(descriptor, $0.baseAddress, $0.count, offset + done)
-            }
-            guard count > 0 else { throw failure(path) }
-            done += count
-        }
-        return offset + done
+        guard bytes.withUnsafeBytes({ writeAll($0, to: descriptor, at: offset) }) == nil else { throw failure(path) }
+        return offset + bytes.count
     }
 
     private static func failure(_ path: String) -> CommandFailure {

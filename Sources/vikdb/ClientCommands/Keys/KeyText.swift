@@ -22,29 +22,11 @@ package enum KeyEncoding: String, CaseIterable, ExpressibleByArgument {
             }
             return bytes
         case .hex:
-            guard let bytes = Self.bytes(ofHex: text) else {
+            guard let bytes = Hex.decode(text.utf8).map({ Data($0) }) else {
                 throw CommandFailure("\"\(LogText.escaped(text))\" is not hexadecimal", status: EX_USAGE)
             }
             return bytes
         }
-    }
-
-    /// Nil unless the text consists of pairs of ASCII hexadecimal digits.
-    private static func bytes(ofHex text: String) -> Data? {
-        var digits: ArraySlice<Int> = text.compactMap(\.hexDigitValue)[...]
-        // The counts differ if there is any other character, or a digit that is not ASCII.
-        guard digits.count == text.utf8.count, digits.count.isMultiple(of: 2) else { return nil }
-        var bytes = Data()
-        while let high = digits.popFirst(), let low = digits.popFirst() {
-            let byte: Int = high * 16 + low
-            bytes.append(UInt8(byte))
-        }
-        return bytes
-    }
-
-    private static func hex(of byte: UInt8) -> String {
-        let digits = String(byte, radix: 16)
-        return byte < 16 ? "0" + digits : digits
     }
 
     /// Encodes bytes as a single line. The text encoding escapes invalid UTF-8 and characters that could mislead a
@@ -53,7 +35,7 @@ package enum KeyEncoding: String, CaseIterable, ExpressibleByArgument {
         switch self {
         case .text: Self.line(of: bytes)
         case .base64: bytes.base64EncodedString()
-        case .hex: bytes.map(Self.hex).joined()
+        case .hex: Hex.encode(bytes)
         }
     }
 
@@ -81,7 +63,7 @@ package enum KeyEncoding: String, CaseIterable, ExpressibleByArgument {
 
     /// For a byte of data that is not UTF-8, where only ASCII can be shown as characters.
     private static func escaped(byte: UInt8) -> String {
-        byte < 0x80 ? escaped(UnicodeScalar(byte)) : "\\x" + hex(of: byte)
+        byte < 0x80 ? escaped(UnicodeScalar(byte)) : "\\x" + Hex.encode([byte])
     }
 
     private static func escaped(_ scalar: UnicodeScalar) -> String {

@@ -28,7 +28,7 @@ struct JoinSetting {
 
     /// A settings file with this line in place of its `cluster` or `join`.
     func applied(to file: [UInt8]) -> [UInt8] {
-        let text = String(decoding: SavedText.plain(file), as: UTF8.self)
+        let text = String(decoding: file, as: UTF8.self)
         let lines = text.split(omittingEmptySubsequences: false, whereSeparator: \.isNewline).map { old -> String in
             let name = (try? SettingsText.setting(old))?.name ?? ""
             return Self.replacedNames.contains(name) ? line : String(old)

@@ -68,7 +68,7 @@ struct NodeBundle {
     }
 
     private static func lines(of file: [UInt8]) -> [String] {
-        let text = String(decoding: SavedText.plain(file), as: UTF8.self)
+        let text = String(decoding: file, as: UTF8.self)
         return text.split(whereSeparator: \.isNewline).map { String($0.trimmed) }.filter { !$0.isEmpty }
     }
 
@@ -76,7 +76,7 @@ struct NodeBundle {
 
     private static func checksum(of lines: [String]) -> String {
         let digest = file(lines).withUnsafeBytes { SHA256.digest(of: $0) }
-        return checksumPrefix + digest.map { String($0, radix: 16, width: 2) }.joined()
+        return checksumPrefix + Hex.encode(digest)
     }
 }
 

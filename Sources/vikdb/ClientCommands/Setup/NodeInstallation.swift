@@ -270,7 +270,7 @@ struct MovedSettings {
 
     func applied(to file: [UInt8]) -> [UInt8] {
         var missing: [String: String] = lines
-        let text = String(decoding: SavedText.plain(file), as: UTF8.self)
+        let text = String(decoding: file, as: UTF8.self)
         var result: [String] = []
         for old in text.split(omittingEmptySubsequences: false, whereSeparator: \.isNewline) {
             let new: String? = missing.removeValue(forKey: (try? SettingsText.setting(old))?.name ?? "")

@@ -79,7 +79,7 @@ final class SetupDirectory {
         }
         let decoder = JSONDecoder()
         decoder.keyDecodingStrategy = .convertFromSnakeCase
-        let data = Data(SavedText.plain(file))
+        let data = Data(file)
         if let header = try? decoder.decode(Header.self, from: data), header.version != Inventory.currentVersion {
             throw CommandFailure("\(path) has version \(header.version), which needs a newer vikdb")
         }

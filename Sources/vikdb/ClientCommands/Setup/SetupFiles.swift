@@ -8,7 +8,7 @@ struct SettingsFile {
 
     /// - Throws: ``Misuse`` if a line is not a setting.
     init(contents: [UInt8]) throws(Misuse) {
-        let text = String(decoding: SavedText.plain(contents), as: UTF8.self)
+        let text = String(decoding: contents, as: UTF8.self)
         for line in text.split(whereSeparator: \.isNewline) {
             guard let (name, value) = try SettingsText.setting(line) else { continue }
             values[name] = try SettingsText.value(value)
@@ -40,7 +40,7 @@ enum SetupFiles {
     /// The root token in a file, as a client sends it; nil if the file is missing, or has only comments.
     static func rootToken(at path: String) throws(CommandFailure) -> String? {
         guard let file = try read(path) else { return nil }
-        let lines = String(decoding: SavedText.plain(file), as: UTF8.self).split(whereSeparator: \.isNewline)
+        let lines = String(decoding: file, as: UTF8.self).split(whereSeparator: \.isNewline)
         let words = lines.map(\.trimmed).filter { !$0.hasPrefix("#") }.joined(separator: "\n")
         do throws(PrivateFile.Failure) {
             guard let token = try TokenFile.text(in: Array(words.utf8)) else { return nil }

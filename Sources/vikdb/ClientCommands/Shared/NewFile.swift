@@ -36,9 +36,7 @@ enum NewFile {
     }
 
     private static func fill(_ file: Int32, with bytes: [UInt8]) -> Bool {
-        // A short write sets no error code.
-        errno = ENOSPC
-        return Glibc.write(file, bytes, bytes.count) == bytes.count && fsync(file) == 0
+        bytes.withUnsafeBytes { writeAll($0, to: file) } == nil && fsync(file) == 0
     }
 
     private static func grant(_ access: Access, to file: Int32, replacing path: String, mode: mode_t) -> Bool {

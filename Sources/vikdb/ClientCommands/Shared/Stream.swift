@@ -43,6 +43,16 @@ package final class InputStream {
         return nil
     }
 
+    /// Reads to the end, as ``SavedText``.
+    package func text(limit: Int) throws(CommandFailure) -> String {
+        guard let whole = try whole(limit: limit) else { throw CommandFailure("\(path) is too large") }
+        let isFile: Bool = descriptor != STDIN_FILENO && isRegularFile
+        guard let text = isFile ? SavedText.read(path) : SavedText.decode(utf8: whole.readableBytesView) else {
+            throw CommandFailure("\(path): \(SavedText.objection)")
+        }
+        return text
+    }
+
     /// The next bytes; empty at the end of the input.
     package func next() throws(CommandFailure) -> ByteBuffer {
         var buffer = ByteBufferAllocator().buffer(capacity: Self.pieceBytes)
@@ -122,23 +132,12 @@ package final class OutputStream {
     }
 
     package func write(_ buffer: ByteBuffer) throws(CommandFailure) {
-        var code: Int32 = 0
-        buffer.withUnsafeReadableBytes { bytes in
-            var rest = bytes[...]
-            while !rest.isEmpty {
-                let count = Glibc.write(descriptor, UnsafeRawBufferPointer(rebasing: rest).baseAddress, rest.count)
-                if count < 0, errno != EINTR {
-                    code = errno
-                    return
-                }
-                if count > 0 { rest = rest.dropFirst(count) }
-            }
-        }
+        guard let code = buffer.withUnsafeReadableBytes({ writeAll($0, to: descriptor) }) else { return }
         if code == EPIPE, descriptor == STDOUT_FILENO {
             // The reader closed the pipe. NIO ignores SIGPIPE, so raise it to exit as other programs do.
             Signals.die(by: SIGPIPE)
         }
-        guard code == 0 else { throw CommandFailure("\(path): \(errorText(code))") }
+        throw CommandFailure("\(path): \(errorText(code))")
     }
 
     /// Makes the file durable, and gives it its name.

@@ -21,16 +21,10 @@ final class SpoolFile {
     deinit { close(descriptor) }
 
     private func append(_ piece: ByteBuffer) throws(ArchiveError) {
-        var rest = piece
-        while rest.readableBytes > 0 {
-            let count = rest.withUnsafeReadableBytes { pwrite(descriptor, $0.baseAddress, $0.count, size) }
-            guard count >= 0 else {
-                if errno == EINTR { continue }
-                throw Self.failure(errno)
-            }
-            rest.moveReaderIndex(forwardBy: count)
-            size += count
+        if let code = piece.withUnsafeReadableBytes({ writeAll($0, to: descriptor, at: size) }) {
+            throw Self.failure(code)
         }
+        size += piece.readableBytes
     }
 
     private static func failure(_ code: Int32) -> ArchiveError {

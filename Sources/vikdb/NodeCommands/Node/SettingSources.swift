@@ -189,10 +189,7 @@ package struct SettingSources {
     private static func read(_ path: String) throws(Misuse) -> [Setting] {
         let text: String
         do throws(CommandFailure) {
-            guard let whole = try InputStream(path, secretOf: "the settings").whole(limit: maxFileBytes) else {
-                throw CommandFailure("\(path) is too large")
-            }
-            text = String(decoding: SavedText.plain(Array(whole.readableBytesView)), as: UTF8.self)
+            text = try InputStream(path, secretOf: "the settings").text(limit: maxFileBytes)
         } catch {
             throw Misuse(sentence: "-config: \(error.sentence)")
         }

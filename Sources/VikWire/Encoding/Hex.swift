@@ -1,0 +1,25 @@
+/// Bytes as pairs of hexadecimal digits.
+package enum Hex {
+    package static func encode(_ bytes: some Collection<UInt8>) -> String {
+        func digit(_ value: UInt8) -> UInt8 { value + (value < 10 ? UInt8(ascii: "0") : UInt8(ascii: "a") - 10) }
+        return String(unsafeUninitializedCapacity: 2 * bytes.count) { text in
+            for (position, byte) in bytes.enumerated() {
+                text[2 * position] = digit(byte >> 4)
+                text[2 * position + 1] = digit(byte & 0xF)
+            }
+            return 2 * bytes.count
+        }
+    }
+
+    /// Nil unless the text consists of pairs of digits.
+    package static func decode(_ text: some Collection<UInt8>) -> [UInt8]? {
+        let digits: [Int] = text.compactMap { Character(UnicodeScalar($0)).hexDigitValue }
+        guard digits.count == text.count, digits.count.isMultiple(of: 2) else { return nil }
+        return stride(from: 0, to: digits.count, by: 2).map { UInt8(digits[$0] * 16 + digits[$0 + 1]) }
+    }
+
+    /// Writes each byte as `%XX`, unless it is plain.
+    package static func percentEncode(_ bytes: some Sequence<UInt8>, isPlain: (UInt8) -> Bool) -> String {
+        bytes.map { isPlain($0) ? String(UnicodeScalar($0)) : "%" + encode([$0]).uppercased() }.joined()
+    }
+}

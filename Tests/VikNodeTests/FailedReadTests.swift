@@ -164,7 +164,7 @@ import VikWire
         let write = node.shell.propose(Proposal(Transaction(then: Self.increments(of: 6..<7))))
         node.shell.tick(300, running: Lane.allCases)
 
-        #expect(node.shell.failure == nil && node.findings == [file])
+        #expect(node.shell.failure == nil && node.findings == [file] && node.shell.status.isHaltedByDamage)
         #expect(node.shell.outcome(of: write) != nil && !node.shell.isWritten(write))
         let notices = node.shell.lines.filter { $0.contains("cannot apply its log") }
         #expect(notices.count == 1 && node.shell.status.appliedIndex < node.shell.core.commit, "\(node.shell.lines)")
@@ -217,6 +217,7 @@ import VikWire
         }
 
         #expect("\(String(describing: rejection))".contains("cannot merge its tables"))
+        #expect(node.shell.core.health.pace == nil)
     }
 
     @Test func backupAfterAFailedOneIsRejectedAtOnceUntilTheFileCanBeRead() throws {

@@ -59,6 +59,7 @@ extension NodeShell {
             status.commitStall = commitStall
             status.electionStall = electionStall
             status.trouble = trouble
+            status.isHaltedByDamage = isPaused || (cannotMerge && lanes.engine.isStalled)
             status.failure = failure.map { "\($0)" }
         }
         status.metrics.note(engine)

@@ -106,7 +106,8 @@ extension NodeShell {
     func tickAdmission() {
         updatePace()
         disk.followersReservePercent = core.reservePercentOfMajority
-        core.health.pace = admission.pace.report(applyLag: applier.stage.lag)
+        // Waiting cannot help a node that will never merge.
+        core.health.pace = cannotMerge ? nil : admission.pace.report(applyLag: applier.stage.lag)
         admission.tick(paceLimit: paceLimit, now: now)
         admission.follow(expiryStatus)
         guard !admission.isEmpty else { return }

@@ -188,6 +188,8 @@ package struct NodeStatus: Sendable, Equatable {
     /// Why the node cannot serve, if so: it waits for founders, has lost its disk, or has failed.
     package var trouble: String?
     package var peerSecurity = PeerSecurity.none
+    /// Whether a damaged table keeps the node from applying further entries.
+    package var isHaltedByDamage: Bool = false
     /// `-accept-plain-peers`
     package var acceptsPlainPeers = false
     /// Peers that are connected without encryption, although this node would encrypt.

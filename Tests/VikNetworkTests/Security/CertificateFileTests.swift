@@ -16,10 +16,12 @@ import VikTestSupport
     }
 
     private static func read(_ contents: [UInt8]) throws -> [UInt8] {
+        var text: [UInt8] = []
         try withTemporaryDirectory { directory in
             try Data(contents).write(to: URL(filePath: directory + "/file"))
-            return try PrivateFile.readUnchecked(directory + "/file", maxBytes: 1 << 16)
+            text = try PrivateFile.readUnchecked(directory + "/file", maxBytes: 1 << 16)
         }
+        return text
     }
 
     @Test func fileInAnotherEncodingIsRejectedWithTheCause() {

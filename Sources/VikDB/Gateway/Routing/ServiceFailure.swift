@@ -36,7 +36,7 @@ extension HTTPFailure {
             switch reason {
             case .leadershipLost: "leadership was lost before the write was committed"
             case .timedOut: "the write was not committed within the request timeout"
-            case .stopping: "the node stopped before the write was committed"
+            case .stopping: "the node stopped serving before it knew the outcome"
             case .connectionLost: "the connection to the leader broke before its reply"
             }
         return HTTPFailure(.outcomeUnknown, why + "; it may still take effect", outcome: .unknown)

@@ -95,7 +95,8 @@ package enum CredentialsError: Error, CustomStringConvertible {
         case .encryptedKey: "its private key is encrypted; openssl pkey -in FILE -out NEW-FILE decrypts it"
         case .otherKey: "it holds the key of another certificate"
         case .unusableKey:
-            "a TLS handshake fails with its key; use P-256, P-384, P-521, Ed25519, or RSA of at least 2,048 bits"
+            "a TLS handshake fails with its key; use P-256, P-384, P-521, Ed25519, or RSA of at least 2,048 bits, "
+                + "and a certificate whose key usage allows signatures"
         case .notAnAuthority:
             "it holds a certificate that may not sign others, expected only CA certificates"
         }

@@ -32,6 +32,14 @@ package enum TrialHandshake {
             == true
     }
 
+    /// A pipeline keeps its channel and its handlers alive until it is closed.
+    private static func discard(_ channel: EmbeddedChannel) {
+        // Otherwise TLS would wait for the other side to confirm the close.
+        channel.pipeline.fireChannelInactive()
+        channel.close(promise: nil)
+        channel.embeddedEventLoop.run()
+    }
+
     private static func run(_ own: CertifiedKey, name: String?) throws -> Bool {
         let serving = TLSConfiguration.makeServerConfiguration(
             certificateChain: try own.sources, privateKey: .privateKey(own.key))
@@ -41,7 +49,7 @@ package enum TrialHandshake {
         let completion = Completion()
         let server = EmbeddedChannel(handler: NIOSSLServerHandler(context: try CertifiedKey.context(serving)))
         let client = EmbeddedChannel()
-        defer { for channel in [client, server] { channel.pipeline.fireChannelInactive() } }
+        defer { [client, server].forEach(discard) }
         let handler = try NIOSSLClientHandler(
             context: CertifiedKey.context(dialling), serverHostname: name,
             customVerificationCallback: { $1.succeed(.certificateVerified) })

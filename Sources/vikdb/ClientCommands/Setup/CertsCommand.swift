@@ -67,7 +67,7 @@ struct CertsCommand: Subcommand {
                 throw ValidationError("\"\(argument)\" is not a list of host names and addresses without ports")
             }
             // A client's name is never matched, so its certificate must stay renewable.
-            if !renews { try HostList.requireMatchable(names) }
+            if !renews || access("\(dir)/\(names[0]).pem", F_OK) != 0 { try HostList.requireMatchable(names) }
             guard names[0] != "ca" else {
                 throw ValidationError("\"ca\" is reserved for the CA's files: put another name first")
             }

@@ -35,9 +35,11 @@ extension ChangeFeed {
 
     private func checkWatchers() {
         checkAccessIfTokensChanged()
-        if confirmation.hasTimedOut(at: now) {
+        // A partition heals by itself, whereas damage lasts until the store is replaced.
+        let isHalted: Bool = service.status.isHaltedByDamage
+        if isHalted || confirmation.hasTimedOut(at: now) {
             confirmation.restartTimeout(at: now)
-            for case let subscription? in subscriptions where subscription.watcher.needsMajority {
+            for case let subscription? in subscriptions where isHalted || subscription.watcher.needsMajority {
                 enqueue(.end(subscription, .unavailable, nil))
             }
         }

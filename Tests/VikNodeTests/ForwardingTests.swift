@@ -189,11 +189,8 @@ import VikWire
         #expect(requestIDs.allSatisfy { node.isWritten($0) })
     }
 
-    @Test(arguments: [true, false]) func shortReplyUsesTheControlChannelIfTheFollowerSupportsIt(understands: Bool)
-        throws
-    {
-        let node = try ShellHarness(members: 3, meetsOthers: false)
-        for number in [2, 3] { node.connect(number, features: understands ? .own : []) }
+    @Test func shortReplyUsesTheControlChannel() throws {
+        let node = try ShellHarness(members: 3)
         node.elect()
         let write = Self.put(1_000).payload
         var reader = ForwardedWrite(
@@ -205,7 +202,7 @@ import VikWire
         node.run(.log)
         node.acknowledge(from: 2)
         let replies = node.peers.take(to: 3).filter { if case .forwardedReply = $0 { true } else { false } }
-        #expect(replies.map(\.channel) == [understands ? .control : .bulk, .bulk])
+        #expect(replies.map(\.channel) == [.control, .bulk])
     }
 
     /// A reply that cannot belong to the write must not reach the gateway, which relies on its shape.
@@ -268,7 +265,7 @@ import VikWire
         let replies = node.peers.take(to: 3).compactMap {
             if case .forwardedReply(let reply) = $0 { reply } else { nil }
         }
-        #expect(replies == [ForwardedReply(id: 5, outcome: .notApplied(.notLeader))])
+        #expect(replies == [ForwardedReply(id: 5, outcome: .notApplied(.notLeader)).expeditedIfShort])
     }
 
     /// The values that the leader sends back must not fill its queue to this node either.

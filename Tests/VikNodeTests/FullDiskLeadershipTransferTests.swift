@@ -10,19 +10,19 @@ import VikWire
     private static let enough: UInt64 = 4_000
     private static let patience = ShellHarness.impatient.raft.electionTimeouts.upperBound.ticks
 
-    private static func node(othersUnderstand features: HelloFeatures = .own) throws -> ShellHarness {
+    private static func node() throws -> ShellHarness {
         var options = ShellHarness.impatient
         options.minFreeBytes = enough
         options.sweepInterval = 1_000
         // Only the test determines the free space.
         options.housekeepingInterval = 1_000_000
         let node = try ShellHarness(members: 3, options: options, meetsOthers: false)
-        for number in 2...3 { node.connect(number, features: features) }
+        for number in 2...3 { node.connect(number, features: .own) }
         return node
     }
 
-    private static func leader(othersUnderstand features: HelloFeatures = .own) throws -> ShellHarness {
-        let node = try node(othersUnderstand: features)
+    private static func leader() throws -> ShellHarness {
+        let node = try node()
         node.elect()
         node.acknowledge(from: 2, 3)
         try #require(node.core.isLeader && node.core.commit == node.core.lastIndex)
@@ -83,20 +83,9 @@ import VikWire
         #expect(Self.successors(of: node, ticks: Self.patience + 3, full: []).count == 1)
     }
 
-    /// A member on an older build reports nothing, so its free space is unknown.
-    @Test func leadershipIsNotTransferredToAMemberThatCannotReportSpace() throws {
-        let node = try Self.leader(othersUnderstand: [])
-        node.handle(.job(.freeSpace(bytes: 0)))
-        #expect(Self.successors(of: node, ticks: 3 * Self.patience, full: []).isEmpty)
-    }
-
     /// A follower reports room only once it has a margin; otherwise leadership would flap.
-    @Test(arguments: [HelloFeatures.own, []]) func followerReportsAFullDiskUntilItHasAMargin(
-        leaderUnderstands features: HelloFeatures
-    )
-        throws
-    {
-        let node = try Self.node(othersUnderstand: features)
+    @Test func followerReportsAFullDiskUntilItHasAMargin() throws {
+        let node = try Self.node()
         node.step(node.firstAppend, from: 2)
         node.run(.log, .apply)
         let plenty = Self.enough + Self.enough / 4
@@ -110,7 +99,7 @@ import VikWire
             let reports = node.peers.take(to: 2).compactMap { message in
                 if case .heartbeatReply(let reply) = message { reply.isDiskFull } else { nil }
             }
-            #expect(reports == [isFull && features == .own], "\(free) bytes")
+            #expect(reports == [isFull], "\(free) bytes")
         }
     }
 }

@@ -86,7 +86,7 @@ import VikWire
         default: node.elect()
         }
         var messages: [Message] = []
-        node.connect(2, features: .questions)
+        node.connect(2)
         var forwarded: UInt64 = 0
         var asked: UInt64 = 0
         for _ in 0..<150 {

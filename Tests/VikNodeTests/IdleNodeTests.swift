@@ -22,7 +22,8 @@ import VikWire
             let maySleep = node.ticksUntilDue > 1
             _ = node.peers.take(to: 2)
             node.tick(1, answeredBy: [2, 3])
-            let sent = node.peers.take(to: 2)
+            // Requests for check reports have no deadline.
+            let sent = node.peers.take(to: 2).filter { $0.type != .peerRequest }
             #expect(!maySleep || sent.isEmpty, "\(sent)")
             if !maySleep { wakeUps += 1 }
         }

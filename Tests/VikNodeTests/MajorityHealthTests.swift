@@ -9,9 +9,9 @@ import VikWire
 
 /// Admission, readiness and the cluster's clock depend on a majority of the disks, and not only on the leader's.
 @Suite struct MajorityHealthTests {
-    private static func leader(othersUnderstand features: HelloFeatures = .own) throws -> ShellHarness {
+    private static func leader() throws -> ShellHarness {
         let node = try ShellHarness(members: 3, options: NodeOptions(), meetsOthers: false)
-        for number in 2...3 { node.connect(number, features: features) }
+        for number in 2...3 { node.connect(number, features: .own) }
         node.elect()
         for _ in 0..<300 where node.status.level < .newest {
             node.tick(1, answeredBy: [2, 3])
@@ -89,16 +89,9 @@ import VikWire
         }
     }
 
-    @Test func fullMembersOfAnEarlierBuildStopPuts() throws {
-        let node = try Self.leader(othersUnderstand: HelloFeatures.own.subtracting(.spaceReports))
-        for number in 2...3 { Self.report(node, from: number, reservePercent: nil, isFull: true) }
-        #expect(Self.accepted(node) == [false, true, true])
-    }
-
-    @Test(arguments: [true, false]) func followerReportsItsReserveOnlyToALeaderThatUnderstands(understands: Bool) throws
-    {
+    @Test func followerReportsItsReserve() throws {
         let node = try ShellHarness(members: 3, meetsOthers: false)
-        node.connect(2, features: understands ? .own : HelloFeatures.own.subtracting(.spaceReports))
+        node.connect(2)
         node.step(node.firstAppend, from: 2)
         node.run(.log, .apply)
         node.handle(.job(.freeSpace(bytes: NodeOptions().minFreeBytes / 4)))
@@ -107,7 +100,7 @@ import VikWire
         else {
             throw TimedOut(description: "a heartbeat reply")
         }
-        #expect(reply.health.reservePercent == (understands ? 25 : nil))
+        #expect(reply.health.reservePercent == 25)
     }
 
     @Test func leaseDoesNotExpireWhileTheLogsOfAllFollowersHang() throws {

@@ -62,9 +62,8 @@ import VikWire
     /// A leader whose flush hangs, among followers that report their health.
     ///
     /// - Returns: the members that it asked to take over.
-    private static func successors(unhealthy: [Int], reporting: [Int]) throws -> [Int] {
-        let node = try ShellHarness(members: 3, meetsOthers: false)
-        for number in [2, 3] { node.connect(number, features: reporting.contains(number) ? .own : []) }
+    private static func successors(unhealthy: [Int]) throws -> [Int] {
+        let node = try ShellHarness(members: 3)
         node.elect()
         node.engine.requestFlush()
         var asked: [Int] = []
@@ -84,22 +83,19 @@ import VikWire
     }
 
     @Test(arguments: [2, 3]) func stalledLeaderTransfersToTheVoterThatIsHealthy(healthy: Int) throws {
-        #expect(Set(try Self.successors(unhealthy: [5 - healthy], reporting: [2, 3])) == [healthy])
-        #expect(Set(try Self.successors(unhealthy: [], reporting: [healthy])) == [healthy])
+        #expect(Set(try Self.successors(unhealthy: [5 - healthy])) == [healthy])
     }
 
-    @Test func stalledLeaderTriesEachVoterThatSendsNoHealthReports() throws {
-        #expect(Set(try Self.successors(unhealthy: [], reporting: [])) == [2, 3])
+    @Test func stalledLeaderTriesEachVoterThatDeclines() throws {
+        #expect(Set(try Self.successors(unhealthy: [])) == [2, 3])
     }
 
     @Test func leadershipStaysIfAllVotersAreStalled() throws {
-        #expect(try Self.successors(unhealthy: [2, 3], reporting: [2, 3]).isEmpty)
+        #expect(try Self.successors(unhealthy: [2, 3]).isEmpty)
     }
 
-    @Test(arguments: [true, false]) func followerReportsItsHealthOnlyToALeaderThatUnderstands(understands: Bool) throws
-    {
-        let node = try ShellHarness(members: 3, meetsOthers: false)
-        for number in [2, 3] { node.connect(number, features: understands ? .own : []) }
+    @Test func followerReportsItsHealth() throws {
+        let node = try ShellHarness(members: 3)
         node.step(node.firstAppend, from: 2)
         node.run(.log, .apply)
         func report(after ticks: Int, running lanes: [Lane]) -> HealthReport? {
@@ -114,9 +110,9 @@ import VikWire
         #expect(report(after: 5, running: Lane.allCases) == HealthReport())
         node.engine.requestFlush()
         let hung = try #require(report(after: Self.limit + 5, running: [.log]))
-        #expect(hung.isUnhealthy == understands && (hung.pace != nil) == understands)
+        #expect(hung.isUnhealthy && hung.pace != nil)
         // A disk that has just hung may do so again.
-        #expect(report(after: 5, running: Lane.allCases)?.isUnhealthy == understands)
+        #expect(report(after: 5, running: Lane.allCases)?.isUnhealthy == true)
         #expect(report(after: 1_000, running: Lane.allCases) == HealthReport())
     }
 }

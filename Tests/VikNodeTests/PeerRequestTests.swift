@@ -10,7 +10,7 @@ import VikWire
 @Suite struct PeerRequestTests {
     private static func follower() throws -> ShellHarness {
         let node = try ShellHarness(members: 3, options: ShellHarness.impatient)
-        node.connect(2, state: .entries, features: .questions)
+        node.connect(2, state: .entries)
         node.connect(3, state: .entries)
         node.step(node.firstAppend, from: 2)
         node.run(.log, .apply)
@@ -42,14 +42,9 @@ import VikWire
         }
     }
 
-    @Test func requestsToUnknownOutdatedOrDisconnectedMembersFail() throws {
+    @Test func requestsToUnknownOrDisconnectedMembersFail() throws {
         let node = try Self.follower()
         #expect(Self.rejection(node.outcome(of: node.ask(.status, of: "node9"))) == .noSuchMember("node9"))
-        guard case .notReady(let why)? = Self.rejection(node.outcome(of: node.ask(.status, of: "node3"))) else {
-            Issue.record("a member that does not know questions was asked")
-            return
-        }
-        #expect(why.contains("older version"))
         let requestID = node.ask(.metrics, of: "node2")
         node.handle(.peer(.appendsCutOff(ShellHarness.member(2))))
         #expect(Self.rejection(node.outcome(of: requestID)) == .notReady("the member is not responding"))

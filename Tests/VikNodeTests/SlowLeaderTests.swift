@@ -17,7 +17,7 @@ import VikWire
         var engineOptions = EngineOptions()
         engineOptions.memtableMaxBytes = 4 << 20
         let node = try ShellHarness(members: 3, options: NodeOptions(), engineOptions: engineOptions)
-        for number in [2, 3] { node.connect(number, features: [.diskReports, .healthReports]) }
+        for number in [2, 3] { node.connect(number) }
         node.elect()
         node.tick(400, answeredBy: [2, 3])
         return node

@@ -54,17 +54,29 @@ import VikWire
         return answer
     }
 
-    /// An older build would disconnect on an unknown flag.
-    @Test func storeRejectionIsSentOnlyToPeersThatSupportIt() async throws {
+    @Test func rejectedStoreIsFlaggedInTheReply() async throws {
         let answer = try #require(try await Self.answer { $0.features = HelloFeatures.own.rawValue })
         #expect(answer.isStoreRejected && answer.channel == .bulk && answer.peer == MemberID(rawValue: 3))
-        #expect(try await Self.answer { _ in } == nil)
+    }
+
+    @Test func peerWithoutTheFeaturesOfTheLastReleaseIsOutdated() async throws {
+        let node = TransportNode(1)
+        try await TransportNode.running([node]) {
+            try await node.start()
+            try await node.setPeers([(MemberID(rawValue: 3), try HostPort(host: "127.0.0.1", port: Ports.take()))])
+            var hello = Hello.from(3, to: 1, .control)
+            hello.features = HelloFeatures.own.subtracting(.checks).rawValue
+            _ = try await node.rejection(of: hello)
+            #expect(node.log.warnings.contains { $0.contains("runs an outdated release") }, "\(node.log.warnings)")
+        }
     }
 
     /// A reply has the end of the log, and only the features that the dialler knows.
     @Test func helloReplyUsesOnlyFeaturesThatTheDiallerSupports() async throws {
         let end = LogEnd(term: 3, durableIndex: 9, durableTerm: 2, commitIndex: 8, commitTerm: 2)
-        for (features, isTold) in [(UInt64(0), false), (HelloFeatures.logEnd.rawValue, true), (.max, true)] {
+        for (features, isTold) in [
+            (HelloFeatures.required.rawValue, false), (HelloFeatures.own.rawValue, true), (.max, true),
+        ] {
             let node = TransportNode(1)
             let other = TransportNode(3)
             try await TransportNode.running([node]) {

@@ -137,6 +137,7 @@ struct SafetyOracle {
         committed.append(entry)
         let level = Proposal(entry.kind, entry.payload).level
         if level > configuration?.level ?? .first { throw Violation("entry \(index) needs level \(level)") }
+        if let configuration, configuration.level < .oldest { throw Violation("the cluster is below the oldest level") }
         // Only clock entries look back, and a copy would cost every other entry as much as the whole state.
         let before = entry.kind == .clock ? model.newest : ClusterModel()
         switch entry.kind {

@@ -27,6 +27,8 @@ import VikTestSupport
     @Test func fileInAnotherEncodingIsRejectedWithTheCause() {
         let failure = #expect(throws: PrivateFile.Failure.self) { try Self.read([0x23, 0xE9, 0x0A] + Self.own.key) }
         #expect(failure?.description.contains("save it as UTF-8") == true)
+        let binary = #expect(throws: PrivateFile.Failure.self) { try Self.read([0x30, 0x82]) }
+        #expect(binary?.description.contains("openssl x509 -inform der") == true)
     }
 
     @Test func byteOrderMarkOfAConcatenatedFileHidesNoCertificate() throws {
@@ -95,7 +97,6 @@ import VikTestSupport
         // No part of a key is shown, however it was damaged.
         let bare = String(decoding: Self.own.key, as: UTF8.self).replacing("KEY-----\n", with: "KEY")
         #expect(CredentialsError.noCertificate.hint(about: Array(bare.utf8)) == "")
-        #expect(CredentialsError.noKey.hint(about: [0x30, 0x82]).contains("openssl x509 -inform der"))
         #expect(CredentialsError.noKey.hint(about: []) == "")
         #expect(CredentialsError.otherKey.file == .key && CredentialsError.notAnAuthority.file == .authorities)
     }

@@ -193,7 +193,8 @@ import VikWire
         try withArchive { harness in
             harness.start()
             try harness.run(seconds: 10, writes: 2)
-            #expect(try Set(harness.catalog.files.filter { !$0.isBackup }.map(\.day)) == ["2027-01-15"])
+            #expect(
+                try harness.catalog.files.first { $0.previous > 0 && $0.previous < $0.last.index }?.day == "2027-01-15")
             try harness.checkRecovery()
         }
     }

@@ -1,5 +1,6 @@
 import NIOCore
 import NIOPosix
+import VikNetwork
 import VikService
 
 /// Keeps other machines out of a node that has no members on other machines.

@@ -178,6 +178,25 @@ import VikWire
         }
     }
 
+    @Test func everyWatchEndsAtANodeThatDamageHasHalted() throws {
+        try EmbeddedGateway.run { gateway in
+            gateway.service.status.level = .newest
+            gateway.service.dictated = .served(.changes(ChangeBatch(through: 8)), index: 8)
+            let client = try gateway.client()
+            let body = #"{"create_request":{"key":"YQ=="}}"#
+            client.send(Array("POST /v3/watch HTTP/1.0\r\nContent-Length: \(body.utf8.count)\r\n\r\n\(body)".utf8))
+            gateway.service.dictated = .notServed(.noQuorum)
+            gateway.advance(by: .seconds(1))
+            try #require(client.receiveMore() && !client.isClosed)
+
+            gateway.service.status.isHaltedByDamage = true
+            gateway.advance(by: .seconds(1))
+
+            for _ in 0..<10 { _ = client.receiveMore() }
+            #expect(client.isClosed)
+        }
+    }
+
     @Test(arguments: [false, true]) func watchWithoutAMajorityEndsOnlyIfItAskedForALeader(asks: Bool) throws {
         try EmbeddedGateway.run { gateway in
             gateway.service.status.level = .newest

@@ -1,4 +1,5 @@
 import ArgumentParser
+import FoundationEssentials
 import Glibc
 import NIOCore
 import VikClient
@@ -113,4 +114,12 @@ extension ClusterPlan.Subject {
 
     /// Leaves room for the rest of a key.
     private static let maximumPrefixBytes: Int = WireLimits.maxKeyBytes - 96
+}
+
+/// Executables in the same directory as this one.
+enum Siblings {
+    static func path(of program: String) -> String {
+        let own = try? FileManager.default.destinationOfSymbolicLink(atPath: "/proc/self/exe")
+        return (own?.split(separator: "/").dropLast().reduce(into: "") { $0 += "/\($1)" } ?? ".") + "/" + program
+    }
 }

@@ -215,3 +215,113 @@ struct ReportPage {
         return items.compactMap { name, value in value.map { (name, $0) } }
     }
 }
+
+/// A dot plot of failover times, in which similar times are stacked.
+struct FailoverChart {
+    let failovers: Failovers
+
+    private static let columns = 60
+    private static let largestRadius = 6.0
+
+    func svg() -> Markup {
+        let chart = Chart(height: 170)
+        let left = 24.0
+        let top = 30.0
+        let x = Axis(upTo: failovers.max, from: left, to: Chart.right - 12, maximumTicks: 6)
+        let width = (Chart.right - 12 - left) / Double(Self.columns)
+        let columns = Dictionary(grouping: failovers.all) { Int((x.place($0) - left) / width) }
+        let tallest = Double(columns.values.map(\.count).max() ?? 1)
+        let radius = min(Self.largestRadius, (chart.bottom - top) / tallest / 2)
+        let dots = columns.flatMap { column, times in
+            zip(0..., times.sorted()).map { place, time -> Markup in
+                """
+                <circle cx="\(left + (Double(column) + 0.5) * width)" \
+                cy="\(chart.bottom - radius * Double(2 * place + 1) - 1)" r="\(radius - 0.5)">\
+                <title>\(decimal(time, 0)) ms</title></circle>
+                """
+            }
+        }
+        let middle = x.place(failovers.median)
+        let marks: [Markup] = [
+            "<line class=\"base\" x1=\"\(left)\" x2=\"\(Chart.right)\" y1=\"\(chart.bottom)\" y2=\"\(chart.bottom)\"/>",
+            "<line class=\"median\" x1=\"\(middle)\" x2=\"\(middle)\" y1=\"18\" y2=\"\(chart.bottom)\"/>",
+            "<text class=\"middle\" x=\"\(middle)\" y=\"12\">median</text>",
+        ]
+        let labels = x.ticks.map { chart.columnLabel(x.place($0), "\(decimal($0, 0)) ms") }
+        return chart.svg("Times until the next put was acknowledged", marks + labels + dots)
+    }
+}
+
+/// Latencies by percentile, with one curve per client count.
+struct LatencyChart {
+    let series: [Series]
+
+    func svg() -> Markup {
+        let curves = series.map(\.medians.curve.microseconds)
+        let values = curves.joined().filter { $0 > 0 }
+        guard let lowest = values.min(), let highest = values.max() else { return "" }
+        let chart = Chart(height: 280)
+        let last = LatencyCurve.nines((curves.map(\.count).max() ?? 1) - 1)
+        let x = Axis(0...max(last, 1), from: Chart.left, to: Chart.right)
+        let y = Axis(logarithmic: lowest...highest, from: chart.bottom, to: Chart.top)
+        let columns = zip(0..., ["0 %", "90 %", "99 %", "99.9 %", "99.99 %", "99.999 %"]).filter {
+            Double($0.0) <= max(last, 1)
+        }
+        let lines = zip(0..., curves).map { place, curve in
+            let points = zip(0..., curve).map { (x.place(LatencyCurve.nines($0)), y.place($1)) }
+            return Chart.line(points, class: "curve \(Chart.colour(place))")
+        }
+        return chart.svg(
+            "Latency by percentile",
+            chart.rows(y, label: duration) + columns.map { chart.columnLabel(x.place(Double($0)), $1) } + lines)
+    }
+}
+
+/// Where the leader's writes spent their time: one full-width bar per client count.
+struct StageBars {
+    let series: [Series]
+
+    /// A narrower part has no room for its percentage.
+    private static let leastShareWithText = 0.07
+
+    func html() -> Markup {
+        let bars = series.compactMap { series -> Markup? in
+            let medians = series.medians
+            guard let time = medians.leaderTime, time > 0 else { return nil }
+            let parts = Stage.allCases.map { stage -> Markup in
+                let share = medians.share(of: stage) ?? 0
+                let percent = "\(decimal(share * 100, 0)) %"
+                return """
+                    <span class="\(stage.rawValue)" style="flex:\(Int(share * 10_000))" \
+                    title="\(stage.rawValue): \(duration(share * time))">\
+                    \(share < Self.leastShareWithText ? "" : percent)</span>
+                    """
+            }
+            return """
+                <p class="label">\(clientsText(series.clients)) <span>\(duration(time))</span></p>
+                <div class="bar">\(parts)</div>
+
+                """
+        }
+        guard !bars.isEmpty else { return "" }
+        let legend = Stage.allCases.map { stage -> Markup in
+            """
+            <li><i class="\(stage.rawValue)"></i><b>\(stage.rawValue)</b> \(stage.meaning)</li>
+
+            """
+        }
+        return "\(bars)<ul class=\"stages\">\(legend)</ul>"
+    }
+}
+
+extension Stage {
+    fileprivate var meaning: String {
+        switch self {
+        case .queue: "until it was proposed"
+        case .log: "until it was on the leader’s disk"
+        case .replicate: "until a majority had it"
+        case .apply: "until it was applied"
+        case .answer: "until the response was sent"
+        }
+    }
+}

@@ -225,3 +225,45 @@ struct ClusterDiscovery {
         StoreTexts.rejected(by: nodeName, timeout: options.raft.usedStoreTimeout)
     }
 }
+
+/// The members that the transport dials: those that this node knows, and provisional ones that its log does not name
+/// yet.
+struct DialList {
+    var provisional = ProvisionalPeers()
+    /// The list that the transport was last given.
+    private(set) var current: [Member]?
+
+    /// - Returns: the list to give to the transport; nil if it is unchanged.
+    mutating func update(known: [Member]) -> [Member]? {
+        let maxPeers = WireLimits.maxMembers - 1
+        let wanted = Array((known + provisional.members).prefix(maxPeers))
+        guard wanted != current else { return nil }
+        current = wanted
+        return wanted
+    }
+}
+
+/// Nodes that may have become members while this node was away, so that its log does not name them yet.
+///
+/// One of them may be the leader. This node must accept its connection and answer it, or it would never receive the
+/// entry that names it. The address of each comes from its own Hello.
+struct ProvisionalPeers {
+    private(set) var members: [Member] = []
+
+    /// - Parameter room: the maximum number of such nodes, in addition to the known members.
+    mutating func add(_ hello: Hello, room: Int) {
+        guard room > 0, !members.contains(where: { $0.id == hello.member }) else { return }
+        if members.count >= room { members.removeFirst() }
+        members.append(
+            Member(
+                id: hello.member, store: hello.store, role: .learner, address: hello.address, nodeName: hello.nodeName))
+    }
+
+    mutating func move(_ member: MemberID, to address: String) {
+        if let position = members.firstIndex(where: { $0.id == member }) { members[position].address = address }
+    }
+
+    mutating func keep(where mayBeNew: (MemberID) -> Bool) {
+        members.removeAll { !mayBeNew($0.id) }
+    }
+}

@@ -1,3 +1,4 @@
+import DequeModule
 import NIOCore
 import VikPlatform
 import VikService
@@ -162,5 +163,114 @@ struct Applier {
         return WriteStages(
             queue: write.since - write.admitted, log: durable - write.since, replicate: committed - durable,
             apply: now - committed)
+    }
+}
+
+/// Feeds committed entries to the engine, one run at a time. This is separate from replication, so that a slow engine
+/// delays responses but never heartbeats or appends.
+struct ApplyStage {
+    /// The last entry that the engine has applied.
+    private(set) var applied: LogIndex
+    private(set) var isRunning = false
+    /// Why the next entry cannot be applied. Only a snapshot or a restart ends that (invariant 33).
+    private(set) var damage: StorageError?
+    /// The index being timed, and the tick at which it was sampled. Once it is applied, a new sample is taken.
+    private var timed: (index: LogIndex, since: NodeInstant) = (0, .start)
+    /// How long the previous sample took to be applied.
+    private var lastWait: NodeDuration = .zero
+    /// The time between an entry becoming applicable and being applied; 0 if none is waiting.
+    private(set) var lag: NodeDuration = .zero
+
+    init(applied: LogIndex) {
+        self.applied = applied
+    }
+
+    mutating func tick(applicable: LogIndex, at now: NodeInstant) {
+        let isDone = applied >= applicable || damage != nil
+        if isDone || applied >= timed.index {
+            lastWait = isDone ? .zero : now - timed.since
+            timed = (applicable, now)
+        }
+        lag = max(lastWait, now - timed.since)
+    }
+
+    /// The next run, if one may begin. It ends with ``end(_:)``.
+    mutating func begin(applicable: LogIndex, maxEntries: Int) -> ClosedRange<LogIndex>? {
+        guard !isRunning, applied < applicable, damage == nil else { return nil }
+        isRunning = true
+        let first = applied + 1
+        let last = min(applicable, applied + maxEntries)
+        return first...last
+    }
+
+    mutating func end(_ run: AppliedRun) {
+        isRunning = false
+        applied = run.through
+    }
+
+    mutating func pause(because error: StorageError) {
+        isRunning = false
+        damage = error
+    }
+
+    /// A snapshot has replaced the engine's state.
+    mutating func jump(to index: LogIndex) {
+        applied = index
+        damage = nil
+    }
+}
+
+/// When the entries of this node's clients became durable locally and when they were committed, with one mark per
+/// batch.
+struct StageMarks {
+    private struct Mark {
+        let index: LogIndex
+        let time: MonotonicInstant
+    }
+
+    /// In the order of their indexes, from the first one that is not applied yet.
+    private var durable: Deque<Mark> = []
+    private var committed: Deque<Mark> = []
+
+    mutating func noteDurable(through index: LogIndex) {
+        Self.note(index, &durable)
+    }
+
+    mutating func noteCommitted(through index: LogIndex) {
+        Self.note(index, &committed)
+    }
+
+    private static func note(_ index: LogIndex, _ marks: inout Deque<Mark>) {
+        let lastMarked: LogIndex = marks.last?.index ?? 0
+        guard index > lastMarked else { return }
+        marks.append(Mark(index: index, time: MonotonicClock.now))
+    }
+
+    /// When the entry at `index` became durable locally and when it was committed, given that it was proposed at
+    /// `start` and answered at `end`.
+    func times(of index: LogIndex, from start: MonotonicInstant, to end: MonotonicInstant) -> (
+        durable: MonotonicInstant, committed: MonotonicInstant
+    ) {
+        let committed = max(Self.time(of: index, in: committed) ?? end, start)
+        let durable = max(Self.time(of: index, in: durable) ?? committed, start)
+        return (min(durable, committed), committed)
+    }
+
+    /// The time of the first mark that covers `index`, if there is one.
+    private static func time(of index: LogIndex, in marks: Deque<Mark>) -> MonotonicInstant? {
+        let position = marks.partitioningIndex { $0.index >= index }
+        return position < marks.count ? marks[position].time : nil
+    }
+
+    /// Discards the marks up to `index`, which are no longer needed.
+    mutating func forget(through index: LogIndex) {
+        while let first = durable.first, first.index <= index { durable.removeFirst() }
+        while let first = committed.first, first.index <= index { committed.removeFirst() }
+    }
+
+    /// Called when this node loses leadership, because its entries may be replaced.
+    mutating func removeAll() {
+        durable.removeAll()
+        committed.removeAll()
     }
 }

@@ -224,3 +224,66 @@ extension StartError {
         }
     }
 }
+
+/// Re-executes the program when the node's member id or address turns out to be wrong. What it has learned is passed in
+/// the environment, so that the flags stay as the operator wrote them.
+enum SelfRestart {
+    /// Holds the members to ask, and then any new address and its index, separated by spaces.
+    private static let variable = "VIKDB_MEMBERS_TO_ASK"
+
+    /// What the previous program has passed on, if there was one.
+    static var passedOn: StartPlanner.Restart {
+        let text: String = getenv(variable).map { String(cString: $0) } ?? ""
+        let fields: [String] = text.split(separator: " ", omittingEmptySubsequences: false).map(String.init)
+        var restart = StartPlanner.Restart()
+        restart.membersToAsk = fields[0].split(separator: ",").compactMap { try? HostPort.parse(String($0)) }
+        if fields.count == 3, let address = try? HostPort.parse(fields[1]), let index = UInt64(fields[2]) {
+            restart.move = OwnMove(address: address, index: LogIndex(rawValue: index))
+        }
+        return restart
+    }
+
+    /// Returns only if it fails; `errno` says why.
+    static func start(passing restart: StartPlanner.Restart) {
+        let members: String = restart.membersToAsk.map(\.description).joined(separator: ",")
+        // Avoid setenv: a DNS lookup still blocked on another thread may be reading the current environment.
+        let own = strdup("\(variable)=\(members)" + (restart.move.map { " \($0.address) \($0.index)" } ?? ""))
+        var environment: [UnsafeMutablePointer<CChar>?] = [own]
+        var next = environ
+        while let text = next.pointee {
+            if strncmp(text, variable + "=", variable.utf8.count + 1) != 0 { environment.append(text) }
+            next += 1
+        }
+        let arguments = Arguments.all.map { argument in
+            (argument + [0]).withUnsafeBytes { strdup($0.bindMemory(to: CChar.self).baseAddress!) }
+        }
+        execve("/proc/self/exe", arguments + [nil], environment + [nil])
+    }
+}
+
+/// The end of a node whose store has failed, retired or been found to be rolled back.
+enum StoreFailure {
+    /// The service has it in `RestartPreventExitStatus`.
+    private static let retirementStatus: Int32 = EX_CONFIG
+
+    /// Marks the store if no node may start on it again.
+    ///
+    /// - Returns: the node's last message, and its exit status.
+    static func record(_ failure: StorageError, in directories: DataDirectories) -> (message: String, status: Int32) {
+        var message = failure.withRemedy
+        do {
+            try StoreIdentity.preventRestart(
+                after: failure, walDirectory: directories.walPath, tableDirectory: directories.sstableDir,
+                fileSystem: PosixFileSystem())
+        } catch {
+            message += ". The store could not be marked (\(error)), so do not start a node on it"
+        }
+        guard case .retired = failure else { return (message, EXIT_FAILURE) }
+        let store = StoreReplacement(logDirectory: directories.walPath, tableDirectory: directories.sstableDir)
+        let advice =
+            "The data stays, and vikdb dump reads its files. To rejoin, start the node again, with the recovered "
+            + "node in -join and without -cluster, after moving the data aside: "
+            + store.command(movingInto: "retired-\(WallClock.now.seconds)")
+        return ("\(message). \(advice)", retirementStatus)
+    }
+}

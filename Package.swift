@@ -132,7 +132,9 @@ let package = Package(
             swiftSettings: strict),
         .target(
             name: "VikClientCommands",
-            dependencies: ["CVikLinux", "VikCommandLine", "VikTransport", nioCore, nioPosix, logging, arguments],
+            dependencies: [
+                "CVikLinux", "VikCommandLine", "VikStorage", "VikTransport", nioCore, nioPosix, logging, arguments,
+            ],
             path: sources("vikdb") + "/ClientCommands", swiftSettings: strict),
         .target(
             name: "VikNodeCommands",

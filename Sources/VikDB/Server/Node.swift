@@ -7,6 +7,7 @@ import VikNetwork
 import VikNode
 import VikPlatform
 import VikService
+import VikStorage
 import VikWire
 
 /// A running node: stores, threads, loop, transport and gateway.

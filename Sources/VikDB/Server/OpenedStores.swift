@@ -2,6 +2,7 @@ import Glibc
 import Logging
 import VikNode
 import VikPlatform
+import VikStorage
 import VikWire
 
 /// A node's two directories, locked and recovered, before the node knows its member id. Used by one thread at a time.

@@ -1,5 +1,6 @@
 import VikNode
 import VikPlatform
+import VikStorage
 import VikWire
 
 /// Decides who a node is (invariant 8). It does no I/O of its own, so the program and the simulator share it.

@@ -1,5 +1,6 @@
 import NIOCore
 import VikPlatform
+import VikStorage
 import VikWire
 
 /// What a node remembers about its checks, in a file of the log's directory. Nothing depends on that file, so one that

@@ -3,6 +3,7 @@ import NIOCore
 import VikCommandLine
 import VikNetwork
 import VikPlatform
+import VikStorage
 import VikTransport
 import VikWire
 

@@ -1,5 +1,6 @@
 import VikClientCommands
 import VikPlatform
+import VikStorage
 
 /// Where a setting comes from, in order of increasing precedence.
 enum SettingSource: Comparable {

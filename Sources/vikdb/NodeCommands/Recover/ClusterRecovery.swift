@@ -1,6 +1,7 @@
 import VikClientCommands
 import VikPlatform
 import VikRecovery
+import VikStorage
 import VikWire
 
 /// Gathers the facts for a ``RecoveryPlanner``, and carries out its decision.

@@ -1,5 +1,6 @@
 import Glibc
 import VikPlatform
+import VikStorage
 
 /// Replaces a store with one that is built beside it. The old one is renamed, never deleted.
 ///

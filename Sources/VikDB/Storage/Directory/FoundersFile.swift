@@ -1,4 +1,5 @@
 import NIOCore
+import VikPlatform
 import VikWire
 
 /// The right to found a cluster. It lies on the data disk, and the node removes it once its store has an entry. So an

@@ -1,4 +1,5 @@
 import NIOCore
+import VikPlatform
 import VikWire
 
 /// The identity of a store: a log directory and a table directory that belong together, as shown by the random id in

@@ -1,4 +1,5 @@
 import NIOCore
+import VikPlatform
 
 /// A file that keeps nodes from starting on a store in which a rollback was detected (invariant 32).
 ///

@@ -3,6 +3,7 @@ import Glibc
 import NIOCore
 import Testing
 import VikPlatform
+import VikStorage
 import VikTestSupport
 import VikWire
 

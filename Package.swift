@@ -78,7 +78,7 @@ func testTarget(_ name: String, _ dependencies: [Target.Dependency], exclude: [S
 }
 
 let layers: [Target.Dependency] = [
-    "VikPlatform", "VikStorage", "VikService", "VikNode", "VikRecovery", "VikNetwork", "VikTransport", "VikGateway",
+    "VikPlatform", "VikStorage", "VikService", "VikNode", "VikStoreTools", "VikNetwork", "VikTransport", "VikGateway",
 ]
 
 let package = Package(
@@ -114,7 +114,7 @@ let package = Package(
         layer("Storage", on: ["Platform"], with: ["CVikLinux", atomics]),
         layer("Service", on: ["Platform"], with: []),
         layer("Node", on: ["Platform", "Storage", "Service"], with: [logging, deque, heap]),
-        layer("Recovery", on: ["Platform", "Storage", "Service", "Node"], with: []),
+        layer("StoreTools", on: ["Platform", "Storage", "Service", "Node"], with: []),
         layer("Network", on: ["Platform"], with: ["CVikOpenSSL", nioEmbedded, nioTLS, nioSSL, logging]),
         layer("Transport", on: ["Platform", "Network"], with: [nioPosix, logging]),
         layer(
@@ -176,8 +176,8 @@ let package = Package(
         testTarget("VikPlatformTests", ["VikPlatform"]),
         testTarget("VikStorageTests", ["VikStorageTestSupport"]),
         testTarget("RaftTests", ["VikNode"], exclude: ["Scripts"]),
-        testTarget("VikNodeTests", ["VikNode", "VikRecovery", "VikNetwork", "VikServiceTestSupport", logging]),
-        testTarget("VikRecoveryTests", ["VikRecovery", "VikStorageTestSupport"]),
+        testTarget("VikNodeTests", ["VikNode", "VikStoreTools", "VikNetwork", "VikServiceTestSupport", logging]),
+        testTarget("VikStoreToolsTests", ["VikStoreTools", "VikStorageTestSupport"]),
         testTarget("VikNetworkTests", ["VikNetworkTestSupport", nioPosix, nioSSL, logging]),
         testTarget("VikTransportTests", ["VikTransportTestSupport", "VikNetworkTestSupport", nioPosix, logging]),
         // Many of these send their requests to a whole node.

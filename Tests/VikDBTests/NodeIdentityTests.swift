@@ -234,7 +234,7 @@ import VikWire
     // MARK: Finding this node's address in -cluster (invariant 12)
 
     private static func own(
-        _ cluster: [String], port: Int = 8081, advertised: String? = nil, _ check: @escaping OwnAddress.HostCheck
+        _ cluster: [String], port: Int = 8081, advertised: String? = nil, _ check: @escaping OwnAddress.HostLookup
     ) throws(StartError) -> String {
         // Each name is checked on its own thread, and one that starts late must not count as unresolvable.
         var timeouts = OwnAddress.ResolverTimeouts()
@@ -264,7 +264,7 @@ import VikWire
 
     private static func patientlyOwn(
         _ cluster: [String], withoutMatch: DispatchTimeInterval = .seconds(60),
-        withMatch: DispatchTimeInterval = .milliseconds(50), _ check: @escaping OwnAddress.HostCheck
+        withMatch: DispatchTimeInterval = .milliseconds(50), _ check: @escaping OwnAddress.HostLookup
     ) throws(StartError) -> String {
         var timeouts = OwnAddress.ResolverTimeouts()
         timeouts.withoutMatch = withoutMatch

@@ -2,10 +2,10 @@ import NIOCore
 import Testing
 import VikNode
 import VikPlatform
-import VikRecovery
 import VikService
 import VikServiceTestSupport
 import VikStorage
+import VikStoreTools
 import VikTestSupport
 import VikWire
 

@@ -155,7 +155,7 @@ import VikWire
         var random = SplitMix64(seed: 1)
         let last = node.core.lastIndex
         fileSystem.crash(keep: .none, using: &random)
-        let recovered = try RecoveredNode.open(
+        let recovered = try OpenedNode.open(
             logDirectory: "/wal", tableDirectory: "/tables", fileSystem: fileSystem,
             logOptions: LogOptions(segmentBytes: Self.segmentBytes), engineOptions: EngineOptions())
         #expect(recovered.state.lastIndex == last)

@@ -23,7 +23,7 @@ final class ShellHarness {
     private let replies = ReplyRecorder()
     private let log = LineRecorder()
     private let board: StatusBoard
-    private let stores: StoreIdentity
+    private let stores: LockedStore
     private let options: NodeOptions
     private let memberCount: Int
     private var lastRequestID: UInt64 = 0
@@ -45,9 +45,9 @@ final class ShellHarness {
         self.options = options
         memberCount = members
         var random = SplitMix64(seed: 1)
-        stores = try StoreIdentity.open(
+        stores = try LockedStore.open(
             walDirectory: "/wal", tableDirectory: "/tables", fileSystem: fileSystem, using: &random)
-        let recovered = try RecoveredNode.open(
+        let recovered = try OpenedNode.open(
             logDirectory: "/wal", tableDirectory: "/tables", fileSystem: fileSystem, logOptions: logOptions,
             engineOptions: engineOptions)
         engine = recovered.engine
@@ -60,7 +60,7 @@ final class ShellHarness {
             own, cluster: (1...members).map(Self.address), bootstrapWithout: bootstrapWithout.map(Self.address))
         board = StatusBoard(NodeStatus(isReplicated: members > 1, nodeID: "node1"))
         shell = NodeShell(
-            identity: identity, options: options, recovered: recovered, executor: executor, inbox: inbox, peers: peers,
+            identity: identity, options: options, opened: recovered, executor: executor, inbox: inbox, peers: peers,
             board: board, logger: Logger(label: "shell") { [log] _ in log }, seed: 1,
             clock: { [clock] in MonotonicInstant(nanoseconds: clock.value) })
         if members == 1 {

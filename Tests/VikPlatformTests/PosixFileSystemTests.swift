@@ -133,7 +133,7 @@ import VikWire
         try withTemporaryDirectory { root in
             func open(_ log: String, _ tables: String) throws(StorageError) {
                 var random = SystemRandomNumberGenerator()
-                _ = try StoreIdentity.open(
+                _ = try LockedStore.open(
                     walDirectory: root + log, tableDirectory: root + tables, fileSystem: fileSystem, using: &random)
             }
             #expect(

@@ -11,14 +11,14 @@ import VikWire
 @Suite struct ScrubTests {
     private struct Store {
         let disk = MemoryFileSystem()
-        let identity: StoreIdentity
+        let identity: LockedStore
         let log: LogStore
         let engine: Engine
         var entries = TestLog()
 
         init() throws {
             var random = SplitMix64(seed: 1)
-            identity = try StoreIdentity.open(
+            identity = try LockedStore.open(
                 walDirectory: logDirectory, tableDirectory: "/db", fileSystem: disk, using: &random)
             log = try openLog(disk).store
             engine = try Engine.open(disk) { $0 = .tiny }
@@ -91,7 +91,7 @@ import VikWire
 
     @Test func idOfAnotherStoreIsDamage() throws {
         let store = try Store()
-        try StoreIdentity.write(StoreID(high: 1, low: 2), logDirectory, store.disk)
+        try LockedStore.write(StoreID(high: 1, low: 2), logDirectory, store.disk)
         #expect(store.scrub().damage.map(\.file) == ["wal/store-id"])
     }
 
@@ -112,7 +112,7 @@ import VikWire
         var options = EngineOptions.tinyWithHistory()
         options.level0MergeTables = 4
         let engine = try Engine.open(directory: "/db", fileSystem: disk, options: options)
-        try StoreIdentity.write(store, "/db", disk)
+        try LockedStore.write(store, "/db", disk)
         var log = try HistoryLog(seed: 3)
         try log.write(60, to: engine)
         // The overwritten versions outnumber the live ones.

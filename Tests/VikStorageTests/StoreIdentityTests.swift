@@ -9,9 +9,9 @@ import VikWire
 
 /// The id in both directories of a store (invariant 7).
 @Suite struct StoreIdentityTests {
-    private func open(_ fileSystem: MemoryFileSystem, seed: UInt64 = 1) throws(StorageError) -> StoreIdentity {
+    private func open(_ fileSystem: MemoryFileSystem, seed: UInt64 = 1) throws(StorageError) -> LockedStore {
         var generator = SplitMix64(seed: seed)
-        return try StoreIdentity.open(
+        return try LockedStore.open(
             walDirectory: "/data/wal", tableDirectory: "/data/tables", fileSystem: fileSystem, using: &generator)
     }
 
@@ -74,7 +74,7 @@ import VikWire
 
     @Test func bothDirectoriesAreLocked() throws {
         let fileSystem = MemoryFileSystem()
-        var identity: StoreIdentity? = try open(fileSystem)
+        var identity: LockedStore? = try open(fileSystem)
         for directory in ["/data/wal", "/data/tables"] {
             #expect(throws: StorageError.locked(path: directory + "/lock")) {
                 _ = try fileSystem.lock(directory + "/lock", create: false)
@@ -143,7 +143,7 @@ import VikWire
             }
             var generator = SplitMix64(seed: 1)
             for _ in 0..<2 {
-                _ = try StoreIdentity.open(
+                _ = try LockedStore.open(
                     walDirectory: log, tableDirectory: tables, fileSystem: PosixFileSystem(), using: &generator)
             }
         }

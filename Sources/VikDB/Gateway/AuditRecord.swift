@@ -27,7 +27,7 @@ struct AuditRecord {
     }
 
     var client: Client
-    var identity = Identity.anonymous
+    var requester = Requester.anonymous
     /// Nil, like `path`, if the connection was rejected before a request arrived.
     var method: RequestMethod?
     /// The route as written in docs/http-api.md.
@@ -47,9 +47,9 @@ struct AuditRecord {
             json.field("client", client.address)
             json.field("certificate", ifPresent: client.certificate)
             json.field("fingerprint", ifPresent: client.fingerprint)
-            json.field("token", ifPresent: identity.token?.name)
-            if identity.isRoot { json.field("root", true) }
-            json.field("claimed_token", ifPresent: identity.claimedName)
+            json.field("token", ifPresent: requester.token?.name)
+            if requester.isRoot { json.field("root", true) }
+            json.field("claimed_token", ifPresent: requester.claimedName)
             json.field("method", ifPresent: method?.rawValue)
             json.field("route", ifPresent: path)
             subject?.writeFields(to: &json)

@@ -102,24 +102,24 @@ package final class NodeShell {
     ///   - wallClock: the time of day for history; nil to log no times.
     ///   - steadyClock: a clock that also runs while the machine is suspended; nil to use `clock`.
     package init(
-        identity: NodeIdentity, options: NodeOptions, recovered: RecoveredNode, executor: any Executor,
+        identity: NodeIdentity, options: NodeOptions, opened: OpenedNode, executor: any Executor,
         inbox: any NodeInbox, peers: any PeerSender, board: StatusBoard, logger: Logger, seed: UInt64,
         clock: @escaping () -> MonotonicInstant = { MonotonicClock.now }, wallClock: (() -> UnixTime)? = nil,
         steadyClock: (() -> MonotonicInstant)? = nil
     ) {
         history = HistoryUpkeep(
-            wallClock: wallClock, steadyClock: steadyClock ?? clock, replayedThrough: recovered.state.lastIndex)
+            wallClock: wallClock, steadyClock: steadyClock ?? clock, replayedThrough: opened.state.lastIndex)
         self.clock = clock
-        startedUnused = recovered.startedUnused
+        startedUnused = opened.startedUnused
         var random = SplitMix64(seed: seed)
         self.identity = identity
         self.options = options
         self.peers = peers
-        lanes = NodeLanes(log: recovered.log, engine: recovered.engine, executor: executor, inbox: inbox)
+        lanes = NodeLanes(log: opened.log, engine: opened.engine, executor: executor, inbox: inbox)
         members = MemberDirectory(identity.member)
         events = NodeEvents(logger, members: members, options: options)
         core = RaftCore(
-            id: identity.member.id, store: identity.member.store, options: options.raft, restoring: recovered.state,
+            id: identity.member.id, store: identity.member.store, options: options.raft, restoring: opened.state,
             seed: random.next())
         discovery = ClusterDiscovery(
             identity, core: &core, newClusterID: ClusterID(using: &random), options: options, events: events)
@@ -127,20 +127,20 @@ package final class NodeShell {
         let firstReadContext = random.next()
         forwarded = ForwardedWrites(firstID: random.next())
         peerRequests = PeerRequests(firstID: random.next())
-        admission = WriteAdmission(options, readAheadBytes: recovered.engine.options.readAheadBytes)
+        admission = WriteAdmission(options, readAheadBytes: opened.engine.options.readAheadBytes)
         applier = Applier(options: options, lanes: lanes)
         outgoing = OutgoingSnapshots(
             options: options, lanes: lanes, events: events, board: board, peers: peers, seed: random.next())
         installation = SnapshotInstallation(options: options, lanes: lanes, events: events)
         disk = DiskSpace(options)
-        upkeep = LogUpkeep(recovered)
+        upkeep = LogUpkeep(opened)
         health = HealthMonitor(options)
         handover = HandoverPolicy(options)
         let checkEvents = CheckEvents(logger)
         let ownChecks = OwnChecks(
-            recovered, identity, cluster: core.presumedClusterID, time: wallClock?() ?? UnixTime(seconds: 0),
+            opened, identity, cluster: core.presumedClusterID, time: wallClock?() ?? UnixTime(seconds: 0),
             options: options, lanes: lanes, events: checkEvents)
-        let suspects = SuspectFiles(recovered, identity, lanes: lanes, events: checkEvents)
+        let suspects = SuspectFiles(opened, identity, lanes: lanes, events: checkEvents)
         checks = CopyChecks(own: ownChecks, suspects: suspects, events: checkEvents)
         status = StatusReporter(board)
         links = LinkMonitor(logger, ownAddress: identity.member.address?.description ?? "")

@@ -45,7 +45,7 @@ package struct Findings: Sendable {
 }
 
 /// Counts the bytes that a check has read, and reports its progress in percent.
-package final class CheckProgress {
+package final class InspectionProgress {
     private let total: UInt64
     private var done: UInt64 = 0
     private let report: (_ percent: Int) -> Void

@@ -3,7 +3,7 @@
 @_exported import VikNetwork
 @_exported import VikNode
 @_exported import VikPlatform
-@_exported import VikRecovery
 @_exported import VikService
 @_exported import VikStorage
+@_exported import VikStoreTools
 @_exported import VikTransport

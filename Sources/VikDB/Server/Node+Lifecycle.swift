@@ -39,7 +39,7 @@ extension Node {
         let executor = ThreadExecutor()
         do throws(StartError) {
             own.logWarnings(to: logger)
-            try settings.requireClosedPort(of: own, stores.recovered)
+            try settings.requireClosedPort(of: own, stores.opened)
             let apiAddress: HostPort = settings.announcedAPIAddress(own: own.address, boundPort: api.port)
             let identity: NodeIdentity = own.identity(
                 settings.replication, store: stores.store,
@@ -56,12 +56,12 @@ extension Node {
             let board = StatusBoard(status)
             let ended = eventLoop.makePromise(of: StorageError?.self)
             let parts = LoopParts(
-                settings: settings, own: own, identity: identity, recovered: stores.recovered, executor: executor,
+                settings: settings, own: own, identity: identity, opened: stores.opened, executor: executor,
                 inbox: inbox, board: board, certificates: certificates, logger: logger, whenReplaced: whenReplaced)
             let loop = try wait(on: eventLoop, own) { parts.startLoop(on: eventLoop, ended) }
             let node = Node(
-                identity: identity, tokens: stores.recovered.engine.stateMachine.tokens,
-                cutoffs: stores.recovered.engine.stateMachine.cutoffs,
+                identity: identity, tokens: stores.opened.engine.stateMachine.tokens,
+                cutoffs: stores.opened.engine.stateMachine.cutoffs,
                 stores: stores.identity, inbox: inbox,
                 board: board, executor: executor,
                 api: api, certificates: certificates,
@@ -159,7 +159,7 @@ private struct LoopParts: Sendable {
     let settings: NodeSettings
     let own: OwnMember
     let identity: NodeIdentity
-    let recovered: RecoveredNode
+    let opened: OpenedNode
     let executor: ThreadExecutor
     let inbox: LoopInbox
     let board: StatusBoard
@@ -174,7 +174,7 @@ private struct LoopParts: Sendable {
         let seed = settings.seed ?? .random(in: .min ... .max)
         let sender = TransportSender()
         let shell = NodeShell(
-            identity: identity, options: settings.node, recovered: recovered, executor: executor, inbox: inbox,
+            identity: identity, options: settings.node, opened: opened, executor: executor, inbox: inbox,
             peers: sender, board: board, logger: logger, seed: seed, clock: settings.expiryClock,
             wallClock: settings.wallClock, steadyClock: settings.steadyClock)
         var options = TransportOptions(seed: seed)
@@ -182,7 +182,7 @@ private struct LoopParts: Sendable {
         options.credentials = settings.replication?.credentials
         options.acceptsPlainPeers = settings.replication?.acceptsPlainPeers == true
         options.forwardedPort = settings.replicationPort(advertisedAs: own.address)
-        let identityCheck = IdentityCheck(
+        let identityCheck = IdentityQuery(
             of: identity, own, eventLoop: eventLoop, options: options, logger: logger, whenReplaced: whenReplaced)
         let loop = NodeLoop(
             eventLoop: eventLoop, inbox: inbox, shell: shell, sender: sender, board: board, ended: ended,
@@ -217,7 +217,7 @@ extension PeerSecurity {
 
 extension NodeSettings {
     /// Whoever reaches an open replication port can read and write everything (invariant 63).
-    fileprivate func requireClosedPort(of own: OwnMember, _ recovered: RecoveredNode) throws(StartError) {
+    fileprivate func requireClosedPort(of own: OwnMember, _ opened: OpenedNode) throws(StartError) {
         guard let address = own.address, !address.isLoopback, replication?.credentials == nil else { return }
         let restriction: String
         if apiListen?.isLoopback == true {
@@ -228,7 +228,7 @@ extension NodeSettings {
             do throws(StorageError) {
                 // The empty store of a node that joins says nothing about its cluster.
                 let mayFound: Bool = rootToken?.current != nil && own.joined == nil
-                guard try recovered.willEnforceTokens(hasRootToken: mayFound) else { return }
+                guard try opened.willEnforceTokens(hasRootToken: mayFound) else { return }
             } catch {
                 throw .storage(error)
             }

@@ -25,7 +25,7 @@ package final class Node: KeyValueService {
     private let certificates: CertificatesInUse
     let nodeGroup: MultiThreadedEventLoopGroup
     /// What keeps files open. ``stop()`` releases it, because the gateway never releases the node itself.
-    let resources: Mutex<(stores: StoreIdentity, loop: NIOLoopBound<NodeLoop>)?>
+    let resources: Mutex<(stores: LockedStore, loop: NIOLoopBound<NodeLoop>)?>
     let ended: EventLoopFuture<StorageError?>
 
     /// How long a stop waits for requests in flight before it closes their connections.
@@ -41,7 +41,7 @@ package final class Node: KeyValueService {
     static let transferContactLimit: NodeDuration = .seconds(1)
 
     init(
-        identity: NodeIdentity, tokens: any TokenDirectory, cutoffs: any HistoryCutoffSource, stores: StoreIdentity,
+        identity: NodeIdentity, tokens: any TokenDirectory, cutoffs: any HistoryCutoffSource, stores: LockedStore,
         inbox: LoopInbox, board: StatusBoard, executor: ThreadExecutor,
         api: ClientAPI, certificates: CertificatesInUse, nodeGroup: MultiThreadedEventLoopGroup,
         loop: NIOLoopBound<NodeLoop>,

@@ -27,7 +27,7 @@ final class NodeLoop: TransportDelegate, NIOScheduledCallbackHandler {
     private let ended: EventLoopPromise<StorageError?>
     private var hasEnded = false
     private var isClosed = false
-    private let identityCheck: IdentityCheck?
+    private let identityCheck: IdentityQuery?
     /// Answers other members' questions about this node; returns nil for any other subject.
     var describe: (PeerRequest.Subject) -> ByteBuffer? = { _ in nil }
     /// Responses cached since the timer last fired, so that a flood of questions cannot overload this loop.
@@ -35,7 +35,7 @@ final class NodeLoop: TransportDelegate, NIOScheduledCallbackHandler {
 
     init(
         eventLoop: any EventLoop, inbox: LoopInbox, shell: NodeShell, sender: TransportSender, board: StatusBoard,
-        ended: EventLoopPromise<StorageError?>, identityCheck: IdentityCheck?, certificates: CertificatesInUse,
+        ended: EventLoopPromise<StorageError?>, identityCheck: IdentityQuery?, certificates: CertificatesInUse,
         tick: TimeAmount
     ) {
         ticks = TickSchedule(length: tick, at: eventLoop.now)
@@ -233,7 +233,7 @@ final class NodeLoop: TransportDelegate, NIOScheduledCallbackHandler {
     private func verifyOwnIdentity(from member: Hello) {
         let members = shell.knownPeers.map(\.address) + [member.address]
         identityCheck?.start(asking: members.compactMap { try? HostPort.parse($0) }) { [unowned self] in
-            IdentityCheck.Affiliation(cluster: shell.cluster, hasEntries: shell.core.storeState == .entries)
+            IdentityQuery.Affiliation(cluster: shell.cluster, hasEntries: shell.core.storeState == .entries)
         }
     }
 

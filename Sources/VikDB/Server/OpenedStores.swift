@@ -7,8 +7,8 @@ import VikWire
 
 /// A node's two directories, locked and recovered, before the node knows its member id. Used by one thread at a time.
 package struct OpenedStores {
-    let identity: StoreIdentity
-    let recovered: RecoveredNode
+    let identity: LockedStore
+    let opened: OpenedNode
 
     /// Opens both directories, and creates them at the first start. Blocks until the log is recovered.
     package static func open(_ settings: NodeSettings, logger: Logger) throws(StartError) -> OpenedStores {
@@ -34,10 +34,10 @@ package struct OpenedStores {
         do throws(StorageError) {
             // Not from the seed, because nodes with the same seed still have different stores.
             var system = SystemRandomNumberGenerator()
-            let identity = try StoreIdentity.open(
+            let identity = try LockedStore.open(
                 walDirectory: settings.logDirectory, tableDirectory: settings.tableDirectory,
                 fileSystem: fileSystem, using: &system)
-            let recovered = try RecoveredNode.open(
+            let opened = try OpenedNode.open(
                 logDirectory: settings.logDirectory, tableDirectory: settings.tableDirectory,
                 fileSystem: fileSystem, logOptions: settings.log, engineOptions: settings.engine
             ) { damage in
@@ -45,7 +45,7 @@ package struct OpenedStores {
                     "dropped a last record that is torn or damaged: expected after a power loss or a failed write",
                     metadata: ["file": "\(damage.location)", "error": "\(damage.reason)"])
             }
-            return OpenedStores(identity: identity, recovered: recovered)
+            return OpenedStores(identity: identity, opened: opened)
         } catch {
             guard case .full(let path) = error else { throw .storage(error) }
             // One directory may be inside the other.
@@ -69,6 +69,6 @@ package struct OpenedStores {
     package var store: StoreID { identity.id }
 
     package func planner(_ settings: NodeSettings) -> StartPlanner {
-        StartPlanner(settings.replication, store: store, recovered)
+        StartPlanner(settings.replication, store: store, opened)
     }
 }

@@ -10,7 +10,7 @@ import VikWire
 /// here.
 package struct OwnAddress {
     /// Whether a host belongs to this machine; nil if its name does not resolve. May block.
-    package typealias HostCheck = @Sendable (_ host: String) -> Bool?
+    package typealias HostLookup = @Sendable (_ host: String) -> Bool?
 
     /// Timeouts for name resolution, so that other nodes' names cannot delay startup. A name that times out is treated
     /// as unresolvable.
@@ -28,7 +28,8 @@ package struct OwnAddress {
     ///   - cluster: the entries of `-cluster`.
     ///   - advertised: `-advertise-replication`, which overrides the search.
     package static func find(
-        in cluster: [HostPort], port: Int, advertised: HostPort?, isLocal: @escaping HostCheck = SystemHosts.isBindable,
+        in cluster: [HostPort], port: Int, advertised: HostPort?,
+        isLocal: @escaping HostLookup = SystemHosts.isBindable,
         timeouts: ResolverTimeouts = ResolverTimeouts()
     ) throws(StartError) -> HostPort {
         if let advertised {
@@ -43,7 +44,7 @@ package struct OwnAddress {
                 "no entry of -cluster has the port \(port) of -replication-port: add this node's own address to "
                     + "-cluster, or correct -replication-port")
         }
-        let verdicts = HostChecks.verdicts(on: candidates.map(\.host), isLocal, timeouts)
+        let verdicts = HostLookups.verdicts(on: candidates.map(\.host), isLocal, timeouts)
         let checked = zip(candidates, verdicts).map { (address: $0, isLocal: $1) }
         var matches = checked.filter { $0.isLocal == true }.map(\.address)
         if matches.isEmpty { matches = checked.filter { $0.isLocal == nil }.map(\.address) }
@@ -63,7 +64,7 @@ package struct OwnAddress {
 }
 
 /// Checks several hosts concurrently, with one thread per name and a timeout. Thread-safe.
-private final class HostChecks: Sendable {
+private final class HostLookups: Sendable {
     /// Nil: not known yet.
     private let verdicts: Mutex<[Bool??]>
     private let news = Semaphore()
@@ -73,10 +74,10 @@ private final class HostChecks: Sendable {
     }
 
     static func verdicts(
-        on hosts: [String], _ isLocal: @escaping OwnAddress.HostCheck, _ timeouts: OwnAddress.ResolverTimeouts
+        on hosts: [String], _ isLocal: @escaping OwnAddress.HostLookup, _ timeouts: OwnAddress.ResolverTimeouts
     ) -> [Bool?] {
         let start = DispatchTime.now()
-        let checks = HostChecks(hosts.count)
+        let checks = HostLookups(hosts.count)
         for (place, host) in hosts.enumerated() {
             // A literal is not looked up, so its check does not block.
             if (try? SocketAddress(ipAddress: host, port: 0)) != nil {

@@ -57,7 +57,7 @@ package struct StartPlanner {
     private var addressChanges: AddressChanges
     package var founders: FounderList?
     package var restart = Restart()
-    package var isLocal: OwnAddress.HostCheck = SystemHosts.isBindable
+    package var isLocal: OwnAddress.HostLookup = SystemHosts.isBindable
 
     private var membersToAsk: [HostPort] { restart.membersToAsk }
 
@@ -68,10 +68,10 @@ package struct StartPlanner {
         addressChanges = flags?.addressChanges ?? AddressChanges()
     }
 
-    package init(_ flags: NodeSettings.Replication?, store: StoreID, _ recovered: RecoveredNode) {
-        self.init(flags, store: store, stored: recovered.state.configurations.last?.configuration)
-        storedIndex = recovered.state.configurations.last?.index ?? 0
-        addressChanges = addressChanges.resumed(from: recovered.usedAddresses)
+    package init(_ flags: NodeSettings.Replication?, store: StoreID, _ opened: OpenedNode) {
+        self.init(flags, store: store, stored: opened.state.configurations.last?.configuration)
+        storedIndex = opened.state.configurations.last?.index ?? 0
+        addressChanges = addressChanges.resumed(from: opened.usedAddresses)
     }
 
     /// - Parameter reply: the answer to the question of an earlier plan.

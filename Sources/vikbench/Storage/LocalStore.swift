@@ -55,7 +55,7 @@ final class LocalStore: Sendable {
     /// Opens the store in `directory`, or creates an empty one.
     static func open(in directory: String, _ options: EngineOptions) throws(StorageError) -> LocalStore {
         let files = CountingFileSystem(logDirectory: logDirectory(directory))
-        let recovered = try RecoveredNode.open(
+        let recovered = try OpenedNode.open(
             logDirectory: logDirectory(directory), tableDirectory: tableDirectory(directory), fileSystem: files,
             logOptions: LogOptions(), engineOptions: options)
         if recovered.state.hardState.term < Self.term { try recovered.log.save(HardState(term: Self.term)) }
@@ -75,7 +75,7 @@ final class LocalStore: Sendable {
     private static func logDirectory(_ directory: String) -> String { directory + "/vikbench-log" }
     private static func tableDirectory(_ directory: String) -> String { directory + "/vikbench-tables" }
 
-    private init(_ files: CountingFileSystem, _ recovered: RecoveredNode) {
+    private init(_ files: CountingFileSystem, _ recovered: OpenedNode) {
         self.files = files
         log = recovered.log
         engine = recovered.engine

@@ -1,6 +1,6 @@
 import NIOCore
 import Testing
-import VikRecovery
+import VikStoreTools
 import VikTestSupport
 import VikWire
 

@@ -1,9 +1,9 @@
 import NIOCore
 import Testing
 import VikPlatform
-import VikRecovery
 import VikStorage
 import VikStorageTestSupport
+import VikStoreTools
 import VikTestSupport
 import VikWire
 

@@ -1,8 +1,8 @@
 import NIOCore
 import VikNode
 import VikPlatform
-import VikRecovery
 import VikStorage
+import VikStoreTools
 import VikTestSupport
 import VikWire
 
@@ -23,7 +23,7 @@ enum StoreExercise {
 
     static func passesCheck(_ store: MemoryFileSystem) throws(StorageError) -> Bool {
         let directories = StoreDirectories(log: logDirectory, tables: tableDirectory)
-        return try StoreCheck.run(directories, fileSystem: store) { _ in }.isOK
+        return try StoreInspection.run(directories, fileSystem: store) { _ in }.isOK
     }
 
     /// The parts of an error's text that name what neither `vikdb check` nor a backup's verification looks for.
@@ -41,7 +41,7 @@ enum StoreExercise {
     }
 
     static func run(_ store: MemoryFileSystem) throws(StorageError) {
-        let node: RecoveredNode = try open(store)
+        let node: OpenedNode = try open(store)
         let engine: Engine = node.engine
         for entry in try entries(in: node) where entry.index > engine.appliedIndex { _ = try engine.apply([entry]) }
         // A node rejects a read of a damaged table, and goes on to merge that table.
@@ -56,13 +56,13 @@ enum StoreExercise {
         try readEverything(in: engine)
     }
 
-    private static func open(_ store: MemoryFileSystem) throws(StorageError) -> RecoveredNode {
-        try RecoveredNode.open(
+    private static func open(_ store: MemoryFileSystem) throws(StorageError) -> OpenedNode {
+        try OpenedNode.open(
             logDirectory: logDirectory, tableDirectory: tableDirectory, fileSystem: store, logOptions: logOptions,
             engineOptions: engineOptions)
     }
 
-    private static func entries(in node: RecoveredNode) throws(StorageError) -> [Entry] {
+    private static func entries(in node: OpenedNode) throws(StorageError) -> [Entry] {
         var entries: [Entry] = []
         let first: LogIndex = node.state.baseIndex + 1
         while first + entries.count <= node.state.lastIndex {

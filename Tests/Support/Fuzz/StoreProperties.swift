@@ -2,8 +2,8 @@ import NIOCore
 import Testing
 import VikNode
 import VikPlatform
-import VikRecovery
 import VikStorage
+import VikStoreTools
 import VikTestSupport
 import VikWire
 

@@ -188,8 +188,8 @@ final class SimulatedProcess {
     var promisedOutcomes: [LogIndex: LeaseOutcome] = [:]
 
     init(
-        number: Int, node: SimulatedNode, as own: OwnMember, _ flags: NodeSettings.Replication, stores: StoreIdentity,
-        recovered: RecoveredNode, hasRootToken: Bool,
+        number: Int, node: SimulatedNode, as own: OwnMember, _ flags: NodeSettings.Replication, stores: LockedStore,
+        opened: OpenedNode, hasRootToken: Bool,
         options: NodeOptions, seed: UInt64, clock: @escaping () -> MonotonicInstant, wallClock: (() -> UnixTime)?
     ) {
         self.number = number
@@ -197,8 +197,8 @@ final class SimulatedProcess {
         self.own = own
         address = own.address!.description
         firstPeers = Dictionary(uniqueKeysWithValues: own.peers.map { ($0.member, $0.address.description) })
-        log = recovered.log
-        engine = recovered.engine
+        log = opened.log
+        engine = opened.engine
         let identity = own.identity(
             flags, store: stores.id, apiAddress: APIAddress("\(node.nodeName):8080"), hasRootToken: hasRootToken)
         self.identity = identity.member
@@ -207,12 +207,12 @@ final class SimulatedProcess {
         status.peerSecurity = .secret
         board = StatusBoard(status)
         shell = NodeShell(
-            identity: identity, options: options, recovered: recovered, executor: executor, inbox: inbox,
+            identity: identity, options: options, opened: opened, executor: executor, inbox: inbox,
             peers: sender, board: board,
             logger: Logger(label: node.nodeName) { _ in SwiftLogNoOpLogHandler() }, seed: seed,
             clock: clock, wallClock: wallClock)
-        shadow = LogShadow(recovered.state)
-        hardStateAtStart = recovered.state.hardState
+        shadow = LogShadow(opened.state)
+        hardStateAtStart = opened.state.hardState
         untriedPeers = Set(shell.core.peers.map(\.id))
         seenTerm = shell.core.term
         seenCommit = shell.core.commit

@@ -166,7 +166,7 @@ extension Simulation {
     /// Runs a copy of a stopped node at another address, with `-new-addresses`. The original is back when that ends.
     package func startClone(of node: SimulatedNode) {
         guard
-            let stored = try? RecoveredNode.open(
+            let stored = try? OpenedNode.open(
                 logDirectory: SimulatedNode.logDirectory, tableDirectory: SimulatedNode.tableDirectory,
                 fileSystem: node.disk.copy(), logOptions: profile.logOptions, engineOptions: profile.engineOptions
             ).state.configurations,

@@ -1,7 +1,7 @@
 import NIOCore
-import VikRecovery
 import VikService
 import VikServiceTestSupport
+import VikStoreTools
 import VikTestSupport
 import VikWire
 

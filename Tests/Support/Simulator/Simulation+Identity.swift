@@ -30,8 +30,7 @@ extension Simulation {
     }
 
     /// Nil if the node must first ask. It then starts again once it has the reply.
-    func identify(_ node: SimulatedNode, store: StoreID, _ recovered: RecoveredNode) throws(StorageError) -> OwnMember?
-    {
+    func identify(_ node: SimulatedNode, store: StoreID, _ recovered: OpenedNode) throws(StorageError) -> OwnMember? {
         var planner = StartPlanner(flags(of: node), store: store, recovered)
         planner.founders = try readFoundersFile(of: node, hasEntries: recovered.state.lastIndex > 0)
         planner.restart = node.restart

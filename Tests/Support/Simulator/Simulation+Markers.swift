@@ -78,14 +78,14 @@ extension Simulation {
     func preventRestart(of node: SimulatedNode, after failure: StorageError) {
         if chance(50) { node.disk.crashAfter(calls: .random(in: 0..<4, using: &random)) }
         let result = Result {
-            try StoreIdentity.preventRestart(
+            try LockedStore.preventRestart(
                 after: failure, walDirectory: SimulatedNode.logDirectory, tableDirectory: SimulatedNode.tableDirectory,
                 fileSystem: node.disk)
         }
         if node.disk.hasReachedCrashPoint { coverage[.crashInMarking] += 1 }
         node.disk.crash(keep: drawKeep(), using: &random)
         do throws(StorageError) {
-            _ = try StoreIdentity.open(
+            _ = try LockedStore.open(
                 walDirectory: SimulatedNode.logDirectory, tableDirectory: SimulatedNode.tableDirectory,
                 fileSystem: node.disk.copy(), using: &random)
             if case .success = result { fail("\(node.nodeName) can start again after: \(failure)") }

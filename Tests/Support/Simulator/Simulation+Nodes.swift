@@ -31,19 +31,19 @@ extension Simulation {
     private func run(_ node: SimulatedNode) {
         let segmentsBefore = segmentFiles(node.disk)
         do throws(StorageError) {
-            let stores = try StoreIdentity.open(
+            let stores = try LockedStore.open(
                 walDirectory: SimulatedNode.logDirectory, tableDirectory: SimulatedNode.tableDirectory,
                 fileSystem: node.disk, using: &random)
-            let recovered = try open(node)
+            let opened = try open(node)
             let isFirstStart = segmentsBefore == 0
             if !isFirstStart {
                 coverage[.restarts] += 1
                 if segmentFiles(node.disk) > segmentsBefore { coverage[.tornTail] += 1 }
-                if recovered.state.lastIndex > recovered.engine.appliedIndex { coverage[.logReplayed] += 1 }
+                if opened.state.lastIndex > opened.engine.appliedIndex { coverage[.logReplayed] += 1 }
             }
-            if !isUnchecked { checkRecovered(recovered, of: node, stores.id) }
+            if !isUnchecked { checkRecovered(opened, of: node, stores.id) }
             node.store = stores.id
-            guard let own = try identify(node, store: stores.id, recovered) else {
+            guard let own = try identify(node, store: stores.id, opened) else {
                 // The next attempt opens the stores again.
                 node.disk = node.disk.copy()
                 return
@@ -51,7 +51,7 @@ extension Simulation {
             let isForgetful = profile.http != nil && node.position == 0
             let process = SimulatedProcess(
                 number: makeProcessNumber(), node: node, as: own, flags(of: node), stores: stores,
-                recovered: recovered, hasRootToken: node.position == 0 && profile.http?.hasRootToken == true,
+                opened: opened, hasRootToken: node.position == 0 && profile.http?.hasRootToken == true,
                 options: isForgetful ? hostility.nodeOptions.withoutHistory : hostility.nodeOptions,
                 seed: random.next(),
                 clock: makeClock(), wallClock: profile.http == nil ? exactWallClock : makeWallClock())
@@ -87,8 +87,8 @@ extension Simulation {
         return { [unowned self] in UnixTime(seconds: 1_800_000_000 + now / 1_000_000) }
     }
 
-    func open(_ node: SimulatedNode) throws(StorageError) -> RecoveredNode {
-        try RecoveredNode.open(
+    func open(_ node: SimulatedNode) throws(StorageError) -> OpenedNode {
+        try OpenedNode.open(
             logDirectory: SimulatedNode.logDirectory, tableDirectory: SimulatedNode.tableDirectory,
             fileSystem: node.disk, logOptions: profile.logOptions, engineOptions: profile.engineOptions)
     }
@@ -97,7 +97,7 @@ extension Simulation {
     private func crashInRecovery(_ node: SimulatedNode) {
         node.disk.crashAfter(calls: Int.random(in: 0..<40, using: &random))
         do throws(StorageError) {
-            _ = try StoreIdentity.open(
+            _ = try LockedStore.open(
                 walDirectory: SimulatedNode.logDirectory, tableDirectory: SimulatedNode.tableDirectory,
                 fileSystem: node.disk, using: &random)
             _ = try open(node)

@@ -1,7 +1,7 @@
 import VikNode
 import VikPlatform
-import VikRecovery
 import VikStorageTestSupport
+import VikStoreTools
 import VikTestSupport
 import VikWire
 
@@ -140,7 +140,7 @@ extension Simulation {
         let configuration: Configuration?
         let state: ClusterModel
         do {
-            let recovered = try RecoveredNode.open(
+            let recovered = try OpenedNode.open(
                 logDirectory: SimulatedNode.logDirectory, tableDirectory: SimulatedNode.tableDirectory,
                 fileSystem: disk, logOptions: profile.logOptions, engineOptions: profile.engineOptions)
             configuration = recovered.state.configurations.last?.configuration

@@ -219,7 +219,7 @@ extension Simulation {
     }
 
     /// The log that a power loss at this moment would certainly leave on a disk.
-    func durableLog(on disk: MemoryFileSystem) -> RecoveredLog? {
+    func durableLog(on disk: MemoryFileSystem) -> OpenedLog? {
         let opened = try? LogStore.open(
             directory: SimulatedNode.logDirectory, fileSystem: survivingFiles(of: disk), options: profile.logOptions)
         return opened?.1
@@ -235,7 +235,7 @@ extension Simulation {
     // MARK: Restarts
 
     /// A disk must still hold everything its node claimed, and nothing that was never written.
-    func checkRecovered(_ recovered: RecoveredNode, of node: SimulatedNode, _ store: StoreID) {
+    func checkRecovered(_ recovered: OpenedNode, of node: SimulatedNode, _ store: StoreID) {
         check { () throws(Violation) in
             if node.store != .zero, node.store != store { throw Violation("\(node.nodeName) forgot who its store is") }
             let state = recovered.state
@@ -284,7 +284,7 @@ extension Simulation {
     }
 
     /// Every entry on the disk must match a previously appended entry byte for byte.
-    private func readBack(_ recovered: RecoveredNode, _ log: LogShadow) throws(Violation) {
+    private func readBack(_ recovered: OpenedNode, _ log: LogShadow) throws(Violation) {
         var next = log.base + 1
         while next <= log.last {
             let entries: [Entry]

@@ -8,7 +8,7 @@ package let logDirectory = "/wal"
 
 package func openLog(
     _ fileSystem: any FileSystem, segmentBytes: Int = 4096
-) throws(StorageError) -> (store: LogStore, recovered: RecoveredLog) {
+) throws(StorageError) -> (store: LogStore, recovered: OpenedLog) {
     let (store, recovered) = try LogStore.open(
         directory: logDirectory, fileSystem: fileSystem, options: LogOptions(segmentBytes: segmentBytes))
     return (store, recovered)

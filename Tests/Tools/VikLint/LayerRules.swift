@@ -10,7 +10,7 @@ package struct LayerRules {
     private static let eventLoops: Set<String> = [
         "Channel", "ChannelHandler", "EventLoop", "EventLoopFuture", "NIODeadline",
     ]
-    private static let files: Set<String> = ["FileSystem", "PosixFileSystem", "StoreIdentity"]
+    private static let files: Set<String> = ["FileSystem", "PosixFileSystem", "LockedStore"]
     /// The simulator could not replace these.
     private static let system: Set<String> = ["Glibc", "Dispatch", "CVikLinux"]
     private static let threadsAndClocks: Set<String> = [
@@ -26,7 +26,7 @@ package struct LayerRules {
         "Service": eventLoops.union(files).union(system),
         "Node": eventLoops.union(system),
         "Node/Raft": files.union(threadsAndClocks).union(["VikStorage", "VikService", "Logging"]),
-        "Recovery": eventLoops.union(system),
+        "StoreTools": eventLoops.union(system),
         "Network": files,
         "Transport": files,
         "Gateway": files,

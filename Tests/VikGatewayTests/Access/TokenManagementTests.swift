@@ -3,10 +3,10 @@ import NIOCore
 import Testing
 import VikDB
 import VikNetwork
-import VikRecovery
 import VikService
 import VikServiceTestSupport
 import VikStorage
+import VikStoreTools
 import VikTestSupport
 import VikWire
 

@@ -130,7 +130,7 @@ import VikWire
     }
 
     private func expect(
-        _ store: LogStore, _ recovered: RecoveredLog, _ entries: [Entry], _ context: Comment
+        _ store: LogStore, _ recovered: OpenedLog, _ entries: [Entry], _ context: Comment
     ) throws(StorageError) {
         #expect(recovered.lastIndex == LogIndex(entries.count), context)
         for entry in entries.suffix(4) {

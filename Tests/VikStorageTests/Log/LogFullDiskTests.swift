@@ -13,7 +13,7 @@ import VikWire
     /// Each record holds one entry, and each write holds several records.
     private static let entryBytes = 600 << 10
 
-    private static func open(_ fileSystem: MemoryFileSystem) throws(StorageError) -> (LogStore, RecoveredLog) {
+    private static func open(_ fileSystem: MemoryFileSystem) throws(StorageError) -> (LogStore, OpenedLog) {
         try openLog(fileSystem, segmentBytes: 16 << 20)
     }
 

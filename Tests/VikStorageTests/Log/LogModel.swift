@@ -82,7 +82,7 @@ struct LogModel {
 
     /// Checks that `store` was recovered to a permitted state, and adopts that state.
     mutating func adopt(
-        _ store: LogStore, _ recovered: RecoveredLog, _ context: Comment
+        _ store: LogStore, _ recovered: OpenedLog, _ context: Comment
     ) throws(StorageError) {
         let found = try everything(in: store, recovered)
         let discarded = Int(recovered.firstIndex - 1)
@@ -124,7 +124,7 @@ struct LogModel {
 }
 
 /// All entries of the log, read in batches.
-func everything(in store: LogStore, _ recovered: RecoveredLog) throws(StorageError) -> [Entry] {
+func everything(in store: LogStore, _ recovered: OpenedLog) throws(StorageError) -> [Entry] {
     var entries: [Entry] = []
     while recovered.firstIndex + entries.count <= recovered.lastIndex {
         let portion = try store.read(

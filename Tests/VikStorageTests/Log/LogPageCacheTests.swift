@@ -39,7 +39,7 @@ struct LogPageCacheTests {
     }
 
     /// Opens the log without a power loss, appends an entry, and checks that a power loss then changes nothing.
-    private func restart(on disk: MemoryFileSystem) throws -> RecoveredLog {
+    private func restart(on disk: MemoryFileSystem) throws -> OpenedLog {
         disk.killProcess()
         let (log, recovered) = try openLog(disk)
         let entries = try everything(in: log, recovered)

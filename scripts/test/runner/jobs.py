@@ -22,7 +22,7 @@ COMPUTING_TARGETS = (
     "VikNodeCommandsTests",
     "VikNodeTests",
     "VikPlatformTests",
-    "VikRecoveryTests",
+    "VikStoreToolsTests",
     "VikStorageTests",
     "VikWireTests",
 )

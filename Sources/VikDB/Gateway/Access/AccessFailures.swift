@@ -3,9 +3,9 @@ import VikWire
 /// The responses to requests whose token is missing or insufficient. They depend only on the request and the token, so
 /// they reveal nothing about the data, and they never quote the credentials.
 extension HTTPFailure {
-    static func unauthorized(_ identity: Identity) -> HTTPFailure {
+    static func unauthorized(_ requester: Requester) -> HTTPFailure {
         let forms = #""Authorization: Bearer NAME.SECRET" or Basic credentials"#
-        guard identity.kind != .anonymous else {
+        guard requester.kind != .anonymous else {
             var failure = HTTPFailure(
                 .unauthorized, "this request needs a token: send \(forms), or set VIKDB_TOKEN for vikdb")
             failure.cause = .tokenMissing
@@ -13,7 +13,7 @@ extension HTTPFailure {
         }
         return HTTPFailure(
             .unauthorized,
-            identity.kind == .malformed
+            requester.kind == .malformed
                 ? "the credentials are malformed, expected one \(forms)"
                 : "the token is not valid: it may be mistyped, deleted or rotated")
     }

@@ -24,26 +24,26 @@ final class AccessLog {
     }
 
     /// Called once for each request with a valid token.
-    func noteUse(of identity: Identity, route: String, from address: SocketAddress?) {
-        identity.usage?.noteUse()
+    func noteUse(of requester: Requester, route: String, from address: SocketAddress?) {
+        requester.usage?.noteUse()
         if warnsOfPlainHTTP {
             warnsOfPlainHTTP = false
             logger.warning("tokens arrive over plain HTTP, where the network can read them; set -tls-cert-file")
         }
-        guard identity.isRoot else { return }
-        logger.notice("a request used the root token", metadata: Self.metadata(identity, route, address))
+        guard requester.isRoot else { return }
+        logger.notice("a request used the root token", metadata: Self.metadata(requester, route, address))
     }
 
     /// - Parameter isRejected: false if the request is served, because tokens are only observed.
     func note(
-        _ failure: HTTPFailure, isRejected: Bool, of identity: Identity, route: String, from address: SocketAddress?,
+        _ failure: HTTPFailure, isRejected: Bool, of requester: Requester, route: String, from address: SocketAddress?,
         at now: GatewayInstant
     ) {
         service.gatewayMetrics.observe(
             failure.code == .unauthorized ? .unauthorized : .forbidden, isRejected: isRejected)
-        let subject = "\(address?.ipAddress ?? "") \(identity.label) \(route)"
+        let subject = "\(address?.ipAddress ?? "") \(requester.label) \(route)"
         guard let omitted = warnings.admit(subject, at: now) else { return }
-        var metadata = Self.metadata(identity, route, address)
+        var metadata = Self.metadata(requester, route, address)
         metadata["reason"] = "\(failure.message.prefix(Self.maxReasonCharacters))"
         if omitted > 0 { metadata["omitted"] = "\(omitted)" }
         logger.warning(
@@ -51,14 +51,15 @@ final class AccessLog {
     }
 
     /// - Returns: nil if the audit log has no room for this line; otherwise how many it has omitted since the last.
-    func admitAuditLine(of identity: Identity, from address: String, at now: GatewayInstant) -> Int? {
-        auditLines.admit("\(address) \(identity.label)", at: now)
+    func admitAuditLine(of requester: Requester, from address: String, at now: GatewayInstant) -> Int? {
+        auditLines.admit("\(address) \(requester.label)", at: now)
     }
 
-    private static func metadata(_ identity: Identity, _ route: String, _ address: SocketAddress?) -> Logger.Metadata {
+    private static func metadata(_ requester: Requester, _ route: String, _ address: SocketAddress?) -> Logger.Metadata
+    {
         var metadata: Logger.Metadata = ["route": "\(route)", "address": "\(address?.ipAddress ?? "unknown")"]
-        metadata["token"] = identity.token.map { "\($0.name)" }
-        metadata["claimed_token"] = identity.claimedName.map { "\($0)" }
+        metadata["token"] = requester.token.map { "\($0.name)" }
+        metadata["claimed_token"] = requester.claimedName.map { "\($0)" }
         return metadata
     }
 }

@@ -4,7 +4,7 @@ import VikService
 import VikWire
 
 /// Who sent a request, according to this node's tokens.
-final class Identity: Sendable {
+final class Requester: Sendable {
     enum Kind {
         case anonymous
         case malformed
@@ -13,8 +13,8 @@ final class Identity: Sendable {
         case valid
     }
 
-    static let anonymous = Identity(.anonymous)
-    static let malformed = Identity(.malformed)
+    static let anonymous = Requester(.anonymous)
+    static let malformed = Requester(.malformed)
 
     let kind: Kind
     /// Set only for a valid token.
@@ -62,8 +62,8 @@ final class Authenticator {
     private var current: Generation?
     private(set) var policy = TokenPolicy()
     /// Valid headers, so that most requests need no SHA-256. Routes that accept sessions have their own.
-    private var cached: [String: Identity] = [:]
-    private var cachedWithSessions: [String: Identity] = [:]
+    private var cached: [String: Requester] = [:]
+    private var cachedWithSessions: [String: Requester] = [:]
 
     init(tokens: any TokenDirectory, root: Rotating<Token?>?) {
         self.tokens = tokens
@@ -94,23 +94,23 @@ final class Authenticator {
     /// Call ``refresh()`` first.
     ///
     /// - Parameter acceptsSessions: also allows a header without a scheme, which is how clients send a session.
-    func identity(of header: String?, acceptsSessions: Bool) -> Identity {
+    func requester(of header: String?, acceptsSessions: Bool) -> Requester {
         guard let header else { return .anonymous }
         if let known = acceptsSessions ? cachedWithSessions[header] : cached[header] { return known }
         guard let credentials = Credentials(header: header) else { return .malformed }
         guard acceptsSessions || !credentials.isBare else { return .malformed }
-        let identity = identity(of: credentials, acceptsSessions: acceptsSessions)
-        guard identity.kind == .valid else { return identity }
+        let requester = requester(of: credentials, acceptsSessions: acceptsSessions)
+        guard requester.kind == .valid else { return requester }
         if cached.count + cachedWithSessions.count >= Self.maxCached {
             cached = [:]
             cachedWithSessions = [:]
         }
-        if acceptsSessions { cachedWithSessions[header] = identity } else { cached[header] = identity }
-        return identity
+        if acceptsSessions { cachedWithSessions[header] = requester } else { cached[header] = requester }
+        return requester
     }
 
     /// Only digests are compared, so the time that it takes reveals nothing about a secret.
-    func identity(of credentials: Credentials, acceptsSessions: Bool) -> Identity {
+    func requester(of credentials: Credentials, acceptsSessions: Bool) -> Requester {
         let digest = credentials.secret.digest
         // The root token and a stored one may have the same name.
         let candidates: [Token?] = [root?.current ?? nil, tokens.token(named: credentials.name)]
@@ -121,8 +121,8 @@ final class Authenticator {
             }
             guard let position else { continue }
             let usage = token.id == .root ? nil : tokens.usage.secret(token.secrets[position], of: token.id)
-            return Identity(.valid, name: token.name, token: token, secretPosition: position, usage: usage)
+            return Requester(.valid, name: token.name, token: token, secretPosition: position, usage: usage)
         }
-        return Identity(.invalid, name: named.first?.name)
+        return Requester(.invalid, name: named.first?.name)
     }
 }

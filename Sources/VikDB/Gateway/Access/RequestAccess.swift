@@ -14,9 +14,9 @@ final class RequestAccess {
     /// For an operator's request: why it is rejected by the rule that applies without tokens, and why even with an
     /// admin token.
     @Boxed var operatorRejections: (byAddress: HTTPFailure?, byToken: HTTPFailure?)?
-    private(set) var identity = Identity.anonymous
+    private(set) var requester = Requester.anonymous
     /// Who acted. A request may outlast its token, which must not make it anonymous afterwards.
-    private(set) var actor = Identity.anonymous
+    private(set) var actor = Requester.anonymous
     /// The last step that was allowed, before ``seal(_:)``.
     private(set) var step: RequestStep?
     /// How often the node has caught up for this request.
@@ -46,10 +46,10 @@ final class RequestAccess {
         self.address = address
     }
 
-    var stamp: AuthorizationStamp { AuthorizationStamp(token: identity.token?.id ?? 0, version: policy.version) }
+    var stamp: AuthorizationStamp { AuthorizationStamp(token: requester.token?.id ?? 0, version: policy.version) }
 
     private var principal: Principal? {
-        guard policy.version > 0, let token = identity.token else { return nil }
+        guard policy.version > 0, let token = requester.token else { return nil }
         return Principal(token: token.id, isEnforced: policy.mode == .enforce, isAdmin: token.rights.isAdmin)
     }
 
@@ -71,7 +71,7 @@ final class RequestAccess {
         refresh()
         openDenial = nil
         func verdict(on denial: HTTPFailure) throws(HTTPFailure) -> Verdict {
-            guard mayWait, identity.kind == .invalid || identity.kind == .valid else { throw denial }
+            guard mayWait, requester.kind == .invalid || requester.kind == .valid else { throw denial }
             openDenial = denial
             return .needsCatchUp
         }
@@ -92,7 +92,7 @@ final class RequestAccess {
             return try verdict(on: rejection)
         }
         if endpoint.traits.contains(.concernsTokens) {
-            if mayWait, identity.kind == .invalid { return .needsCatchUp }
+            if mayWait, requester.kind == .invalid { return .needsCatchUp }
             if let denial = denialOfTokenChange(in: step, needsToken: needsToken) {
                 return try verdict(on: denial)
             }
@@ -103,7 +103,7 @@ final class RequestAccess {
 
     /// Whether the request's token may send this operator's request.
     private var hasOperatorToken: Bool {
-        guard let token = identity.token else { return false }
+        guard let token = requester.token else { return false }
         return token.rights.isAdmin || mayBackUp(token)
     }
 
@@ -119,16 +119,16 @@ final class RequestAccess {
 
     /// Keeps an admin who depends on a token from taking away the rights or the secret that it is using.
     private func denialOfLockout(by command: TokenCommand) -> HTTPFailure? {
-        guard let token = identity.token, !identity.isRoot, token.name == command.name else { return nil }
+        guard let token = requester.token, !requester.isRoot, token.name == command.name else { return nil }
         let advice: String
         switch command {
         case .update(_, let rights) where rights.isAdmin: return nil
         case .update, .delete: advice = "cannot delete itself or give up admin; use another admin token"
         // This node may not have applied the rotation yet.
         case .finishRotation where !token.isRotating: advice = "is not being rotated"
-        case .finishRotation where identity.secretPosition == 0:
+        case .finishRotation where requester.secretPosition == 0:
             advice = "cannot finish its own rotation with the old secret; use the new one, or cancel the rotation"
-        case .cancelRotation where identity.secretPosition == 1:
+        case .cancelRotation where requester.secretPosition == 1:
             advice = "cannot cancel its own rotation with the new secret; use the old one, or finish the rotation"
         default: return nil
         }
@@ -136,8 +136,8 @@ final class RequestAccess {
     }
 
     private func denialOfEnforcing() -> HTTPFailure? {
-        guard let token = identity.token else {
-            var failure = HTTPFailure.unauthorized(identity)
+        guard let token = requester.token else {
+            var failure = HTTPFailure.unauthorized(requester)
             failure.hint = "enforcing needs an admin token, as proof that somebody can still manage the cluster"
             return failure
         }
@@ -154,10 +154,10 @@ final class RequestAccess {
             return .needsCatchUp
         }
         guard generation != authenticator.refresh() else { return .allowed }
-        let before: (TokenMode, LogIndex?) = (policy.mode, identity.token?.grantedAt)
+        let before: (TokenMode, LogIndex?) = (policy.mode, requester.token?.grantedAt)
         let verdict: Verdict = try check(step, nil, mayWait: isRepeatable && catchUps == 0)
         // The step was sealed for tokens that may have let it read further back.
-        if isRepeatable, case .query(.history, _, _, _) = step, before != (policy.mode, identity.token?.grantedAt) {
+        if isRepeatable, case .query(.history, _, _, _) = step, before != (policy.mode, requester.token?.grantedAt) {
             return .needsCatchUp
         }
         return verdict
@@ -165,7 +165,7 @@ final class RequestAccess {
 
     /// The oldest state in which the request may see these keys (invariant 60). Check the request first.
     func oldestState(of keys: KeyRange) -> LogIndex {
-        guard policy.mode == .enforce, let token = identity.token, !token.rights.historical.covers(keys) else {
+        guard policy.mode == .enforce, let token = requester.token, !token.rights.historical.covers(keys) else {
             return 0
         }
         let status: NodeStatus = context.host.service.status
@@ -182,21 +182,21 @@ final class RequestAccess {
         let needsIdentity =
             policy.version > 0 || endpoint.rejectionOfOthers != nil || endpoint.traits.contains(.concernsTokens)
         guard needsIdentity else { return }
-        identity = authenticator.identity(of: context.authorization, acceptsSessions: context.acceptsSessions)
-        if identity.kind == .valid || actor.kind != .valid { actor = identity }
-        guard identity.kind == .valid, !isUseNoted else { return }
+        requester = authenticator.requester(of: context.authorization, acceptsSessions: context.acceptsSessions)
+        if requester.kind == .valid || actor.kind != .valid { actor = requester }
+        guard requester.kind == .valid, !isUseNoted else { return }
         isUseNoted = true
-        context.host.accessLog.noteUse(of: identity, route: endpoint.path, from: address)
+        context.host.accessLog.noteUse(of: requester, route: endpoint.path, from: address)
     }
 
     private func mayBackUp(_ token: Token) -> Bool { token.rights.mayBackUp && endpoint.traits.contains(.isForBackups) }
 
     private func denialByRights(_ step: RequestStep?, _ handler: (any RequestHandler)?) -> HTTPFailure? {
-        guard identity.kind == .valid else { return .unauthorized(identity) }
-        guard !identity.isAdmin else { return nil }
+        guard requester.kind == .valid else { return .unauthorized(requester) }
+        guard !requester.isAdmin else { return nil }
         // Only the steps of most routes need rights.
         if case .token = endpoint.access, step == nil, handler == nil { return nil }
-        guard let token = identity.token else { return .unauthorized(identity) }
+        guard let token = requester.token else { return .unauthorized(requester) }
         let rights = token.rights
         let missing: String? =
             switch endpoint.access {
@@ -240,7 +240,7 @@ final class RequestAccess {
         guard policy.mode == .enforce else { return result }
         switch result {
         case .lease(var lease?):
-            guard principal?.controlsLease(of: lease.owner) == true, let readable = identity.token?.rights.readable
+            guard principal?.controlsLease(of: lease.owner) == true, let readable = requester.token?.rights.readable
             else {
                 throw .leaseForbidden(lease.id)
             }
@@ -267,7 +267,7 @@ final class RequestAccess {
     private func note(_ failure: HTTPFailure, isRejected: Bool) {
         let host = context.host
         host.accessLog.note(
-            failure, isRejected: isRejected, of: identity, route: endpoint.path, from: address, at: host.now)
+            failure, isRejected: isRejected, of: requester, route: endpoint.path, from: address, at: host.now)
     }
 }
 

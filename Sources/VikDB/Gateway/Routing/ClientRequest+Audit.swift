@@ -10,7 +10,7 @@ extension ClientRequest {
         let isAuditedWrite = log.includesWrites && endpoint.isWrite && (hasActed || status != .ok)
         guard isAlwaysAudited || isDenied || isAuditedWrite else { return }
         var record = AuditRecord(
-            client: client, identity: access?.actor ?? .anonymous, method: method, path: endpoint.path,
+            client: client, requester: access?.actor ?? .anonymous, method: method, path: endpoint.path,
             subject: handler.subject, status: status, reason: reason)
         // A stream may be denied after its head was sent.
         if let denial = access?.denial, status == .ok || status == nil {
@@ -20,7 +20,7 @@ extension ClientRequest {
         // Anybody can send a request that is rejected before it acts, so the lines for those are limited.
         if !hasActed || access?.denial != nil {
             let host = context.host
-            guard let omitted = host.accessLog.admitAuditLine(of: record.identity, from: client.address, at: host.now)
+            guard let omitted = host.accessLog.admitAuditLine(of: record.requester, from: client.address, at: host.now)
             else { return }
             record.omitted = omitted
             record.reason = record.reason.map { String($0.prefix(AccessLog.maxReasonCharacters)) }

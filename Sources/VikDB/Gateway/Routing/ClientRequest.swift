@@ -291,7 +291,7 @@ final class ClientRequest {
     // MARK: Tokens
 
     /// The id of the request's valid token, or 0.
-    var tokenID: TokenID { access?.identity.token?.id ?? 0 }
+    var tokenID: TokenID { access?.requester.token?.id ?? 0 }
 
     /// The cluster may get its first token while a request runs.
     private func currentAccess() -> RequestAccess? {

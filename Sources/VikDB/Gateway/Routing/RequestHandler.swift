@@ -150,9 +150,9 @@ final class RequestContext {
     var level: Level { host.service.status.level }
 
     /// Who sent the request, by this node's newest tokens.
-    var identity: Identity {
+    var requester: Requester {
         host.authenticator.refresh()
-        return host.authenticator.identity(of: authorization, acceptsSessions: acceptsSessions)
+        return host.authenticator.requester(of: authorization, acceptsSessions: acceptsSessions)
     }
 
     /// The node's status, for a request that needs a feature of `level`.

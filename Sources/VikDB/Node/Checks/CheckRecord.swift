@@ -44,7 +44,7 @@ package struct CheckRecord: Equatable, Sendable {
     package static func noteFailure(
         _ failure: StorageError, in directory: String, at time: UnixTime, _ fileSystem: any FileSystem
     ) {
-        guard let damage = FileDamage(failure), let store = try? StoreIdentity.stored(in: directory, fileSystem) else {
+        guard let damage = FileDamage(failure), let store = try? LockedStore.stored(in: directory, fileSystem) else {
             return
         }
         let stored = read(in: directory, fileSystem).flatMap { $0.store == store ? $0 : nil }

@@ -52,11 +52,11 @@ final class CheckWorker: Sendable {
     private let hashesState: Bool
     private let current: Mutex<Work?> = Mutex(nil)
 
-    init(_ recovered: RecoveredNode, _ identity: NodeIdentity) {
-        log = recovered.log
-        engine = recovered.engine
-        fileSystem = recovered.fileSystem
-        logDirectory = recovered.directories[0]
+    init(_ opened: OpenedNode, _ identity: NodeIdentity) {
+        log = opened.log
+        engine = opened.engine
+        fileSystem = opened.fileSystem
+        logDirectory = opened.directories[0]
         store = identity.member.store
         hashesState = identity.isReplicated
     }

@@ -29,22 +29,22 @@ struct OwnChecks {
     private let events: CheckEvents
 
     init(
-        _ recovered: RecoveredNode, _ identity: NodeIdentity, cluster: ClusterID, time: UnixTime, options: NodeOptions,
+        _ opened: OpenedNode, _ identity: NodeIdentity, cluster: ClusterID, time: UnixTime, options: NodeOptions,
         lanes: NodeLanes, events: CheckEvents
     ) {
         let store = identity.member.store
-        savedRecord = recovered.checkRecord?.resumed(by: store, in: cluster)
+        savedRecord = opened.checkRecord?.resumed(by: store, in: cluster)
         record = savedRecord ?? CheckRecord(store: store, cluster: cluster, createdAt: time)
-        applied = recovered.engine.appliedIndex
-        worker = CheckWorker(recovered, identity)
+        applied = opened.engine.appliedIndex
+        worker = CheckWorker(opened, identity)
         // This one does not wait for a file descriptor.
-        fileSystem = recovered.fileSystem.uncached
-        directory = recovered.directories[0]
+        fileSystem = opened.fileSystem.uncached
+        directory = opened.directories[0]
         self.options = options
         self.lanes = lanes
         self.events = events
         // The saved commit index may be a second behind.
-        recovered.engine.pinChecks(after: max(recovered.state.hardState.commit, record.results.run?.index ?? 0))
+        opened.engine.pinChecks(after: max(opened.state.hardState.commit, record.results.run?.index ?? 0))
         for damage in record.results.damage { events.found(damage) }
     }
 

@@ -26,10 +26,10 @@ struct SuspectFiles {
     private let lanes: NodeLanes
     private let events: CheckEvents
 
-    init(_ recovered: RecoveredNode, _ identity: NodeIdentity, lanes: NodeLanes, events: CheckEvents) {
+    init(_ opened: OpenedNode, _ identity: NodeIdentity, lanes: NodeLanes, events: CheckEvents) {
         store = identity.member.store
-        fileSystem = recovered.fileSystem
-        logDirectory = recovered.directories[0]
+        fileSystem = opened.fileSystem
+        logDirectory = opened.directories[0]
         self.lanes = lanes
         self.events = events
     }

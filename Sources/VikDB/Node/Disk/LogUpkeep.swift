@@ -20,11 +20,11 @@ struct LogUpkeep {
     /// The directory of the log, then that of the tables.
     private let directories: [String]
 
-    init(_ recovered: RecoveredNode) {
-        savedCommit = recovered.state.hardState.commit
-        usedAddresses = recovered.usedAddresses
-        fileSystem = recovered.fileSystem
-        directories = recovered.directories
+    init(_ opened: OpenedNode) {
+        savedCommit = opened.state.hardState.commit
+        usedAddresses = opened.usedAddresses
+        fileSystem = opened.fileSystem
+        directories = opened.directories
     }
 
     var logDirectory: String { directories[0] }

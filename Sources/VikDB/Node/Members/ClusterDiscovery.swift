@@ -9,7 +9,7 @@ import VikWire
 /// that they reject this node, or that another cluster has replaced this one (invariant 54).
 struct ClusterDiscovery {
     private var bootstrap: BootstrapAttempt
-    private var successorCheck: SuccessorCheck
+    private var successorCheck: SuccessorSearch
     private var dialList = DialList()
     private var rejections = PeerRejections()
     private(set) var addresses: AddressBook
@@ -35,7 +35,7 @@ struct ClusterDiscovery {
         addresses = AddressBook(identity)
         nextQuestion = .start + options.raft.electionTimeouts.upperBound
         bootstrap = BootstrapAttempt(identity, isNew: core.storeState != .entries, clusterID: newClusterID)
-        successorCheck = SuccessorCheck(of: core.peers.map(\.id))
+        successorCheck = SuccessorSearch(of: core.peers.map(\.id))
         successorCheck.notePeers(knownPeers(core))
         core.abstains = !successorCheck.isComplete(at: .start)
     }

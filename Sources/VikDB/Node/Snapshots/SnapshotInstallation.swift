@@ -219,7 +219,7 @@ struct SnapshotInstallation {
             } catch .full {
                 return .job(.snapshotInstallation(.keptLog))
             }
-            return .job(.snapshotInstallation(.replacedLog(try RecoveredNode.storedConfiguration(of: engine))))
+            return .job(.snapshotInstallation(.replacedLog(try OpenedNode.storedConfiguration(of: engine))))
         }
     }
 

@@ -2,7 +2,7 @@ import NIOCore
 import VikPlatform
 import VikWire
 
-/// Reads the records of a log in order and finds its end, without changing anything. Both recovery and ``LogCheck``
+/// Reads the records of a log in order and finds its end, without changing anything. Both recovery and ``LogInspection``
 /// build on it.
 ///
 /// A damaged record is either torn or corrupt. It is torn if a crash happened before its group was synced: then neither
@@ -34,7 +34,7 @@ package struct LogScan {
     /// The newest header, which says which segments belong to the log.
     let last: LogSegment
     /// What has been read so far; meaningless once a segment was found damaged.
-    private(set) var log: RecoveredLog
+    private(set) var log: OpenedLog
     /// The end of the last segment, once that has been read.
     private(set) var tail: Tail?
 
@@ -64,7 +64,7 @@ package struct LogScan {
         let file = try fileSystem.open(directory.path(number), mode)
         last = try LogSegment(from: file, number: number)
         opened = Segment(header: last, file: file)
-        log = RecoveredLog(
+        log = OpenedLog(
             hardState: hardState.state, firstIndex: last.base.index + 1, lastIndex: last.base.index,
             baseTerm: last.base.term, termRuns: [], configurations: [])
         hasGap = !directory.segments.contains(last.oldest)
@@ -259,7 +259,7 @@ package struct LogScan {
 }
 
 /// The contents of a log when it is opened.
-package struct RecoveredLog: Equatable, Sendable {
+package struct OpenedLog: Equatable, Sendable {
     package var hardState: HardState
     /// The index of the first entry; `lastIndex + 1` if the log is empty.
     package var firstIndex: LogIndex

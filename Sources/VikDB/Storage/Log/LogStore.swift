@@ -31,8 +31,8 @@ package final class LogStore: Sendable {
     ///   the log, or a file system error.
     package static func open(
         directory: String, fileSystem: any FileSystem, options: LogOptions, onDrop: (FileDamage) -> Void = { _ in }
-    ) throws(StorageError) -> (LogStore, RecoveredLog) {
-        let (writer, catalog, log) = try LogRecovery.open(
+    ) throws(StorageError) -> (LogStore, OpenedLog) {
+        let (writer, catalog, log) = try LogReplay.open(
             directory: directory, fileSystem: fileSystem, options: options, onDrop: onDrop)
         return (LogStore(writer, catalog), log)
     }

@@ -53,9 +53,9 @@ package struct Scrub: Sendable {
     }
 
     private mutating func verifyIdentity(in directory: String) {
-        let path = directory + "/" + StoreIdentity.fileName
+        let path = directory + "/" + LockedStore.fileName
         findings.verify { [fileSystem, store] () throws(StorageError) in
-            guard try StoreIdentity.read(try fileSystem.open(path, .read)) == store else {
+            guard try LockedStore.read(try fileSystem.open(path, .read)) == store else {
                 throw .corrupt(path: path, offset: 0, reason: "it belongs to another store")
             }
         }

@@ -3,7 +3,7 @@ import VikClient
 import VikClientCommands
 import VikCommandLine
 import VikPlatform
-import VikRecovery
+import VikStoreTools
 import VikWire
 
 /// The flags of `vikdb backup -follow`.

@@ -1,7 +1,7 @@
 import VikClientCommands
 import VikGateway
 import VikPlatform
-import VikRecovery
+import VikStoreTools
 import VikWire
 
 /// `vikdb backup -list` and `-verify` for an archive.

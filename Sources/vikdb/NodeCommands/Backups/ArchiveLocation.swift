@@ -1,7 +1,7 @@
 import Glibc
 import VikClientCommands
 import VikPlatform
-import VikRecovery
+import VikStoreTools
 import VikWire
 
 /// An archive as the command line names it: a directory, or `rclone:REMOTE:PATH`.

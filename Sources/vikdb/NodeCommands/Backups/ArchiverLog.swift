@@ -3,7 +3,7 @@ import NIOCore
 import Synchronization
 import VikClientCommands
 import VikPlatform
-import VikRecovery
+import VikStoreTools
 import VikWire
 
 /// Writes an archiver's events to standard error. It is quiet while all is well, and repeats a failure only rarely.

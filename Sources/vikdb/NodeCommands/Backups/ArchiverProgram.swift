@@ -5,7 +5,7 @@ import NIOCore
 import Synchronization
 import VikClientCommands
 import VikPlatform
-import VikRecovery
+import VikStoreTools
 import VikWire
 
 /// `vikdb backup -follow`: runs an ``Archiver`` on three threads until a signal stops it.

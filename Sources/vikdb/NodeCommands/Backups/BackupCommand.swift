@@ -5,8 +5,8 @@ import VikClient
 import VikClientCommands
 import VikCommandLine
 import VikPlatform
-import VikRecovery
 import VikService
+import VikStoreTools
 import VikWire
 
 /// `vikdb backup`: writes the state of a running cluster to a file or an archive, or inspects either.

@@ -2,8 +2,8 @@ import NIOCore
 import Synchronization
 import VikClient
 import VikClientCommands
-import VikRecovery
 import VikService
+import VikStoreTools
 import VikWire
 
 /// An archiver's requests to the nodes.

@@ -5,7 +5,7 @@ import NIOCore
 import Synchronization
 import VikClientCommands
 import VikPlatform
-import VikRecovery
+import VikStoreTools
 import VikWire
 
 /// Passes calls on to an archive's storage, and says on standard error what a long wait is for.

@@ -2,7 +2,7 @@
 import NIOCore
 import Synchronization
 import VikPlatform
-import VikRecovery
+import VikStoreTools
 
 /// One run of the installed `rclone`, which is ended if it is abandoned. Used by one thread.
 final class RcloneProcess {

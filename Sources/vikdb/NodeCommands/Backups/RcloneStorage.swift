@@ -4,7 +4,7 @@ import Synchronization
 import VikClient
 import VikClientCommands
 import VikPlatform
-import VikRecovery
+import VikStoreTools
 import VikWire
 
 /// An archive wherever rclone can reach.

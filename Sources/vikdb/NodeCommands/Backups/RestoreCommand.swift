@@ -2,8 +2,8 @@ import ArgumentParser
 import VikClientCommands
 import VikCommandLine
 import VikPlatform
-import VikRecovery
 import VikStorage
+import VikStoreTools
 import VikWire
 
 /// `vikdb restore`: creates the stores of a new cluster from a backup.

@@ -1,7 +1,7 @@
 import Glibc
 import NIOCore
 import VikPlatform
-import VikRecovery
+import VikStoreTools
 
 /// A complete local copy of a file that is about to be uploaded. It has no name, so it vanishes with the last process
 /// that has it open, however that ends.

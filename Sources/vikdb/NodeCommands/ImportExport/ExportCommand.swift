@@ -4,7 +4,7 @@ import NIOCore
 import VikClientCommands
 import VikCommandLine
 import VikGateway
-import VikRecovery
+import VikStoreTools
 import VikWire
 
 /// `vikdb export`: prints a backup as JSON Lines.

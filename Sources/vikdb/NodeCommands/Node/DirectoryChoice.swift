@@ -67,7 +67,7 @@ struct DirectoryChoice {
 
     private static func hasStore(inAnyOf directories: [String]) throws(Misuse) -> Bool {
         do throws(StorageError) {
-            for directory in directories where try StoreIdentity.isIn(directory, PosixFileSystem()) { return true }
+            for directory in directories where try LockedStore.isIn(directory, PosixFileSystem()) { return true }
             return false
         } catch {
             throw Misuse(

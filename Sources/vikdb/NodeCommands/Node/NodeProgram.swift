@@ -30,11 +30,11 @@ enum NodeProgram {
         let termination = Mutex(Termination())
         let started: Node?
         let reloading: Reloading
-        let hostCheck: CertificateHostCheck
+        let hostCheck: CertificateHostWarning
         do throws(StartError) {
             let credentials = try flags.credentials()
             for warning in credentials.warnings { logger.warning("\(warning)") }
-            hostCheck = CertificateHostCheck(flags.main, credentials.api, logger: logger)
+            hostCheck = CertificateHostWarning(flags.main, credentials.api, logger: logger)
             reloading = Reloading(credentials.files, logger: logger) { [hostCheck] in hostCheck.fileReloaded($0) }
             var settings = flags.settings(credentials)
             let descriptors = DescriptorLimit.raised()
@@ -272,7 +272,7 @@ enum StoreFailure {
     static func record(_ failure: StorageError, in directories: DataDirectories) -> (message: String, status: Int32) {
         var message = failure.withRemedy
         do {
-            try StoreIdentity.preventRestart(
+            try LockedStore.preventRestart(
                 after: failure, walDirectory: directories.walPath, tableDirectory: directories.sstableDir,
                 fileSystem: PosixFileSystem())
         } catch {

@@ -1,6 +1,6 @@
 import VikClientCommands
 import VikPlatform
-import VikRecovery
+import VikStoreTools
 import VikWire
 
 /// The newest state of one cluster in an archive or a backup file. Its calls block.

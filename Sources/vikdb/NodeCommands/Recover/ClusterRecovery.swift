@@ -1,7 +1,7 @@
 import VikClientCommands
 import VikPlatform
-import VikRecovery
 import VikStorage
+import VikStoreTools
 import VikWire
 
 /// Gathers the facts for a ``RecoveryPlanner``, and carries out its decision.
@@ -126,7 +126,7 @@ struct ClusterRecovery {
     private func lockDirectories() throws -> [any FileLock] {
         let fileSystem = PosixFileSystem()
         return try [target.logDirectory, target.tableDirectory].filter(fileSystem.exists).map {
-            try fileSystem.lock($0 + "/" + StoreIdentity.lockName, create: true)
+            try fileSystem.lock($0 + "/" + LockedStore.lockName, create: true)
         }
     }
 

@@ -3,7 +3,7 @@ import Glibc
 import VikClientCommands
 import VikCommandLine
 import VikPlatform
-import VikRecovery
+import VikStoreTools
 import VikWire
 
 /// `vikdb recover`: lets a member continue alone after its cluster has permanently lost its majority.

@@ -1,6 +1,6 @@
 import VikClientCommands
 import VikPlatform
-import VikRecovery
+import VikStoreTools
 import VikWire
 
 /// What `vikdb recover` prints.

@@ -6,7 +6,7 @@ import VikDB
 import VikNetwork
 import VikNode
 import VikPlatform
-import VikRecovery
+import VikStoreTools
 import VikTransport
 import VikWire
 

@@ -22,9 +22,9 @@ struct StoreReplacement {
 
     /// Whether the new store was completed, and the old log has made way for it.
     func isSwapInterrupted() throws(StorageError) -> Bool {
-        guard try StoreIdentity.isIn(newTableDirectory, fileSystem) else { return false }
+        guard try LockedStore.isIn(newTableDirectory, fileSystem) else { return false }
         guard try fileSystem.exists(newLogDirectory) else { return true }
-        return try !StoreIdentity.isIn(directories[0], fileSystem)
+        return try !LockedStore.isIn(directories[0], fileSystem)
     }
 
     /// Provides empty directories for the new store, with the owners of the old ones.
@@ -51,7 +51,7 @@ struct StoreReplacement {
     /// Deletes a new store that has not been put in place.
     func discard() throws(StorageError) {
         // This id goes first, so that a part of the store is never taken for all of it.
-        let id = newTableDirectory + "/" + StoreIdentity.fileName
+        let id = newTableDirectory + "/" + LockedStore.fileName
         if try fileSystem.exists(id) {
             try fileSystem.remove(id)
             try fileSystem.syncDirectory(newTableDirectory)

@@ -1,7 +1,7 @@
 import ArgumentParser
 import VikClientCommands
 import VikCommandLine
-import VikRecovery
+import VikStoreTools
 import VikWire
 
 /// `vikdb version`: prints the formats and protocol versions that this build supports.

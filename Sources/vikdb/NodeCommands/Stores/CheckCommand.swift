@@ -3,7 +3,7 @@ import Glibc
 import VikClientCommands
 import VikCommandLine
 import VikPlatform
-import VikRecovery
+import VikStoreTools
 
 /// `vikdb check`: verifies all files of a stopped node and reports what it found.
 struct CheckCommand: Subcommand {
@@ -40,7 +40,7 @@ struct CheckCommand: Subcommand {
             return 2
         }
         do throws(StorageError) {
-            let report = try StoreCheck.run(store, fileSystem: fileSystem) { percent in
+            let report = try StoreInspection.run(store, fileSystem: fileSystem) { percent in
                 StandardError.writeProgress("vikdb check: \(percent)%")
             }
             StandardError.clearProgress()

@@ -2,7 +2,7 @@ import ArgumentParser
 import VikClientCommands
 import VikCommandLine
 import VikPlatform
-import VikRecovery
+import VikStoreTools
 
 /// `vikdb dump`: prints a store file as text.
 struct DumpCommand: Subcommand {

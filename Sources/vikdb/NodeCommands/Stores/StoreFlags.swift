@@ -1,7 +1,7 @@
 import ArgumentParser
 import VikClientCommands
 import VikCommandLine
-import VikRecovery
+import VikStoreTools
 import VikWire
 
 /// The directories of a stopped node's store, when they are given by the node's own flags.

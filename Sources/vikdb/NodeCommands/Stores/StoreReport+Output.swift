@@ -1,6 +1,6 @@
 import VikGateway
 import VikPlatform
-import VikRecovery
+import VikStoreTools
 
 /// What `vikdb check` prints.
 extension StoreReport {

@@ -31,9 +31,9 @@ struct EtcdAuthenticationHandler: RequestHandler {
     private static func response(to credentials: Credentials, _ context: RequestContext) throws(HTTPFailure)
         -> Response?
     {
-        let identity = context.host.authenticator.identity(of: credentials, acceptsSessions: false)
-        guard identity.kind == .valid else { return nil }
-        context.host.accessLog.noteUse(of: identity, route: "/v3/auth/authenticate", from: nil)
+        let requester = context.host.authenticator.requester(of: credentials, acceptsSessions: false)
+        guard requester.kind == .valid else { return nil }
+        context.host.accessLog.noteUse(of: requester, route: "/v3/auth/authenticate", from: nil)
         var response = try Response.etcd(at: context.host.status.appliedIndex, context) { json in
             json.field("token", credentials.secret.session.revealed(for: credentials.name))
         }

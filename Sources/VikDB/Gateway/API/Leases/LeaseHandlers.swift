@@ -205,5 +205,5 @@ extension JSONWriter {
 
 extension RequestContext {
     /// Nil unless the request may learn the names of tokens.
-    fileprivate var ownerNames: (any TokenDirectory)? { identity.isAdmin ? host.service.tokens : nil }
+    fileprivate var ownerNames: (any TokenDirectory)? { requester.isAdmin ? host.service.tokens : nil }
 }

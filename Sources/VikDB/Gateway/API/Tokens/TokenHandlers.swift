@@ -103,10 +103,10 @@ struct TokenChangeHandler: RequestHandler {
 /// `GET /auth/self`.
 struct OwnTokenHandler: RequestHandler {
     func serve(_ body: ByteBuffer, _ context: RequestContext) throws(HTTPFailure) -> RequestStep {
-        let identity = context.identity
+        let requester = context.requester
         // In every mode, so that a token can be tried before it is enforced.
-        guard identity.kind == .valid || identity.kind == .anonymous else { throw .unauthorized(identity) }
-        return .respond(.withMode(context) { $0.writeNameAndRights(of: identity.token) })
+        guard requester.kind == .valid || requester.kind == .anonymous else { throw .unauthorized(requester) }
+        return .respond(.withMode(context) { $0.writeNameAndRights(of: requester.token) })
     }
 }
 

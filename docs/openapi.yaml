@@ -3405,9 +3405,8 @@ components:
                       properties:
                         file: {type: string}
                         offset: {type: integer, minimum: 0}
-                        reason:
-                          description: For a history table, it begins with `only history is affected`.
-                          type: string
+                        reason: {type: string}
+                        in_history: {description: Present if only history is affected., type: boolean}
               state:
                 type: object
                 required: [status]

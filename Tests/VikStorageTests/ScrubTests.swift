@@ -132,7 +132,9 @@ import VikWire
 
     @Test func damagedHistoryNeverHidesOtherDamage() {
         var results = CheckResults()
-        for number in 0..<20 { results.add(FileDamage(path: "db/\(number).sst", offset: 0, reason: "bad").inHistory) }
+        for number in 0..<20 {
+            results.add(FileDamage(path: "db/\(number).sst", offset: 0, reason: "bad", isInHistory: true))
+        }
 
         results.add(FileDamage(path: "wal/1.log", offset: 0, reason: "bad"))
 

@@ -18,8 +18,7 @@ package enum NodeInput: Sendable {
     case stop
 }
 
-/// A client's request, or a later step of one that takes several jobs. No other input has a caller that waits for a
-/// reply.
+/// A client's request.
 package enum NodeRequest: Sendable {
     case write(Proposal, Caller<WriteOutcome>)
     case read(Query, ReadOptions, Caller<ReadOutcome>)
@@ -29,6 +28,10 @@ package enum NodeRequest: Sendable {
     indirect case administer(AdminRequest, forwards: Bool, stamp: AuthorizationStamp = .none, Caller<AdminOutcome>)
     /// A client's request for the status or metrics of the member with this name.
     indirect case report(PeerRequest.Subject, of: String, Caller<ReportOutcome>)
+}
+
+/// What a job did for a request. Unlike other results of jobs, it has a caller that waits for a reply.
+package enum RequestProgress: Sendable {
     /// The snapshot lane hashed part of the state for a read. The hash comes with the last part.
     case stateHashed(StateHasher, UInt64?, Caller<ReadOutcome>)
     indirect case hashingFailed(StorageError, Caller<ReadOutcome>)
@@ -77,6 +80,7 @@ package enum PeerEvent: Sendable {
 
 /// What a job of one of the lanes reports.
 package enum JobResult: Sendable {
+    indirect case request(RequestProgress)
     /// The log lane wrote and synced a group.
     case persisted(sequence: UInt64, duration: TimeAmount)
     /// The log lane saved the hard state of a group, but the disk has no space for its entries.

@@ -55,15 +55,24 @@ extension NodeShell {
         _ = requests.answer(&replies) { _ in .unknown(.stopping) }
     }
 
+    private var rejectionAfterFailure: Rejection { .failed(failure.map { "\($0)" } ?? "the node stopped") }
+
+    func rejectAfterFailure(_ progress: RequestProgress) {
+        switch progress {
+        case .stateHashed(_, _, let caller), .hashingFailed(_, let caller):
+            replies.append(.notServed(rejectionAfterFailure), to: caller)
+        case .backupEnded(_, index: _, let caller), .backupFailed(_, _, let caller):
+            replies.append(.notServed(rejectionAfterFailure), to: caller)
+        }
+    }
+
     func rejectAfterFailure(_ request: NodeRequest) {
-        let rejection = Rejection.failed(failure.map { "\($0)" } ?? "the node stopped")
+        let rejection: Rejection = rejectionAfterFailure
         let adminRejection = AdminRejection.notReady("the node has failed")
         switch request {
         case .write(_, let caller): replies.append(.notApplied(rejection), to: caller)
-        case .read(_, _, let caller), .stateHashed(_, _, let caller), .hashingFailed(_, let caller):
-            replies.append(.notServed(rejection), to: caller)
-        case .backUp(_, let caller), .backupEnded(_, index: _, let caller), .backupFailed(_, _, let caller):
-            replies.append(.notServed(rejection), to: caller)
+        case .read(_, _, let caller): replies.append(.notServed(rejection), to: caller)
+        case .backUp(_, let caller): replies.append(.notServed(rejection), to: caller)
         case .administer(_, _, _, let caller): replies.append(.notChanged(adminRejection), to: caller)
         case .report(_, _, let caller): replies.append(.noReport(adminRejection), to: caller)
         case .abandonBackup: break

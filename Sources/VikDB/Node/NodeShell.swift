@@ -197,6 +197,7 @@ package final class NodeShell {
     package func handle(_ input: NodeInput) {
         if case .failed = phase {
             if case .request(let request) = input { rejectAfterFailure(request) }
+            if case .job(.request(let progress)) = input { rejectAfterFailure(progress) }
             return
         }
         switch input {
@@ -224,6 +225,11 @@ package final class NodeShell {
         case .administer(let request, let forwards, let stamp, let caller):
             administer(request, forwards: forwards, stamp, caller)
         case .report(let subject, let nodeName, let caller): requestReport(subject, of: nodeName, caller)
+        }
+    }
+
+    private func handle(_ progress: RequestProgress) {
+        switch progress {
         case .stateHashed(let hasher, let hash, let caller):
             reads.hashed(hasher, hash, caller, isRunning: phase == .running, &replies)
         case .hashingFailed(let error, let caller): reads.failHashing(with: error, caller, &replies)
@@ -308,6 +314,7 @@ package final class NodeShell {
             if let installed = installation.progressed(progress, core: &core, now: now) {
                 finishInstalling(installed.offer, installed.configuration)
             }
+        case .request(let progress): handle(progress)
         case .readFailed(let error): suspect(error)
         case .suspectReread(let findings): finishRereading(findings)
         case .checkStep(let step): finish(step)

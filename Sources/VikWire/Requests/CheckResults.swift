@@ -79,8 +79,11 @@ package struct FileDamage: Equatable, Sendable {
     /// Nil if the disk has reported an error.
     package let offset: UInt64?
     package let reason: String
+    /// Whether the node starts and serves the present in spite of it.
+    package var isInHistory: Bool
 
-    package init(path: String, offset: UInt64?, reason: String) {
+    package init(path: String, offset: UInt64?, reason: String, isInHistory: Bool = false) {
+        self.isInHistory = isInHistory
         file = Self.name(ofFileAt: path)
         self.offset = offset
         self.reason = reason.asCheckText
@@ -93,14 +96,11 @@ package struct FileDamage: Equatable, Sendable {
 
     package var location: String { offset.map { "\(file) at \($0)" } ?? file }
 
-    /// Begins the reason for a history table. It is part of the text, so that earlier releases store and show it too.
-    package static let historyPrefix: String = "only history is affected: "
+    /// Marks a history table in check records and reports, whose formats have no field for it.
+    fileprivate static let historyPrefix: String = "only history is affected: "
 
-    /// Whether the node starts and serves the present in spite of it.
-    package var isInHistory: Bool { reason.hasPrefix(Self.historyPrefix) }
-
-    /// The same damage, marked as that of a history table.
-    package var inHistory: FileDamage { FileDamage(path: file, offset: offset, reason: Self.historyPrefix + reason) }
+    /// The reason as it is stored and shown.
+    package var fullReason: String { isInHistory ? (Self.historyPrefix + reason).asCheckText : reason }
 }
 
 /// A member's reply to ``PeerRequest/Subject/checkReport``.
@@ -150,7 +150,7 @@ extension CheckResults {
         for found in damage {
             buffer.writeWireString(found.file)
             buffer.writeInteger(found.offset ?? .max)
-            buffer.writeWireString(found.reason)
+            buffer.writeWireString(found.fullReason)
         }
     }
 
@@ -166,7 +166,10 @@ extension CheckResults {
             let file = try body.readWireString("damaged file", limit: String.maxCheckTextBytes)
             guard let offset: UInt64 = body.readInteger() else { throw .truncated("damaged file") }
             let reason = try body.readWireString("damage", limit: String.maxCheckTextBytes)
-            let found = FileDamage(path: file, offset: offset == .max ? nil : offset, reason: reason)
+            let found = FileDamage(
+                path: file, offset: offset == .max ? nil : offset,
+                reason: String(reason.trimmingPrefix(FileDamage.historyPrefix)),
+                isInHistory: reason.hasPrefix(FileDamage.historyPrefix))
             guard found.file == file else { throw .invalid("a damaged file has a whole path") }
             damage.append(found)
         }

@@ -93,9 +93,9 @@ struct ReadService {
 
     private func hashPiece(_ hasher: StateHasher, _ caller: Caller<ReadOutcome>) {
         lanes.runRead(.snapshot) { () throws(StorageError) in
-            .request(.stateHashed(hasher, try hasher.next(targetBytes: Self.hashedBytes), caller))
+            .job(.request(.stateHashed(hasher, try hasher.next(targetBytes: Self.hashedBytes), caller)))
         } onError: { error in
-            .request(.hashingFailed(error, caller))
+            .job(.request(.hashingFailed(error, caller)))
         }
     }
 

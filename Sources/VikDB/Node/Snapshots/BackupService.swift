@@ -65,14 +65,14 @@ struct BackupService {
                     guard let bytes = draft.encode(position) else { return nil }
                     let part = BackupPart(id: id, bytes: bytes, isLast: draft.isLast)
                     // The backup must end first, because the client may request another one immediately.
-                    if part.isLast { return .request(.backupEnded(part, index: index, caller)) }
+                    if part.isLast { return .job(.request(.backupEnded(part, index: index, caller))) }
                     caller.deliver(.part(part, index: index))
                     return nil
                 }
             }
             return nil
         } onError: { error in
-            .request(.backupFailed(id, error, caller))
+            .job(.request(.backupFailed(id, error, caller)))
         }
     }
 

@@ -25,11 +25,12 @@ package struct ScrubFindings: Sendable {
     mutating func add(_ error: StorageError, inHistory: Bool = false) {
         // Every file that is read belongs to the store.
         let missing = error.isNoSuchPath ? FileDamage(path: error.path, offset: nil, reason: "it is missing") : nil
-        if let found = missing ?? FileDamage(error) {
+        if var found = missing ?? FileDamage(error) {
             // A segment's header is also read with the segment before it.
             let isKnown = damage.contains { $0.file == found.file }
             guard !isKnown, damage.count < CheckResults.maxDamagedFiles else { return }
-            damage.append(inHistory ? found.inHistory : found)
+            found.isInHistory = inHistory
+            damage.append(found)
         } else if obstacle == nil {
             obstacle = error
         }

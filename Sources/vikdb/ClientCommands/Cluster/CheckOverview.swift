@@ -9,9 +9,10 @@ struct CheckOverview: Decodable {
         let file: String
         let offset: UInt64?
         let reason: String
+        let inHistory: Bool?
 
         var location: String { offset.map { "\(file) at \($0)" } ?? file }
-        var isInHistory: Bool { reason.hasPrefix(FileDamage.historyPrefix) }
+        var isInHistory: Bool { inHistory == true }
     }
 
     struct Part: Decodable {

@@ -30,7 +30,8 @@ extension JSONWriter {
             json.objects("damage", row.damage) { json, damage in
                 json.field("file", damage.file)
                 if let offset = damage.offset { json.field("offset", offset) }
-                json.field("reason", damage.reason)
+                json.field("reason", damage.fullReason)
+                if damage.isInHistory { json.field("in_history", true) }
             }
         }
         object("state") { json in

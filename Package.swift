@@ -173,7 +173,7 @@ let package = Package(
         .executableTarget(name: "VikLint", path: "Tests/Tools/VikLint", swiftSettings: strict),
 
         testTarget("VikWireTests", ["VikWire", "CVikZlib"]),
-        testTarget("VikPlatformTests", ["VikPlatform"]),
+        testTarget("VikPlatformTests", ["VikPlatform", "VikStorage"]),
         testTarget("VikStorageTests", ["VikStorageTestSupport"]),
         testTarget("RaftTests", ["VikNode"], exclude: ["Scripts"]),
         testTarget("VikNodeTests", ["VikNode", "VikStoreTools", "VikNetwork", "VikServiceTestSupport", logging]),

@@ -65,17 +65,6 @@ import VikTestSupport
         #expect(node.targets.last?.contains("since=5") == true)
     }
 
-    @Test func watchWorksWithNodesThatRejectTheProgressParameter() async throws {
-        let node = try PlayedNode { target, _ in
-            target.contains("progress=")
-                ? .text(.badRequest, #"{"error":"unknown parameter","code":"malformed"}"#)
-                : .text(.ok, #"{"type":"progress","id":7}"# + "\n")
-        }
-        var events = VikClient.patient([node.url]).watch(key: "a").events().makeAsyncIterator()
-        #expect(try await events.next() == .progress(.init(version: 7)))
-        #expect(node.targets.map { $0.contains("progress=") } == [true, false])
-    }
-
     @Test(.timeLimit(.minutes(1))) func watchThatNeverSendsALineFailsAtTheTimeout() async throws {
         let node = try PlayedNode { _, _ in .text(.ok, "maintenance") }
         let db = VikClient([node.url], timeout: .milliseconds(300))

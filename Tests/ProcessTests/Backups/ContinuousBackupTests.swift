@@ -292,7 +292,7 @@ extension ProcessTests {
             try Self.waitUntilArchived(try Self.put("k", "1", at: node), at: node)
             archiver.signal(SIGTERM)
             _ = try archiver.wait()
-            try shell.run("for f in archive/*/*.entries*; do echo 12345678 | dd of=$f conv=notrunc; done")
+            try shell.run("for f in archive/*/*/*.entries*; do echo 12345678 | dd of=$f conv=notrunc; done")
             let run = try shell.run("vikdb export \(remote)")
             #expect(run.errors.contains("is damaged") && run.errors.contains("the last state before"), "\(run.errors)")
         }

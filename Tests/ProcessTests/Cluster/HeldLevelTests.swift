@@ -17,7 +17,8 @@ extension ProcessTests {
             for node in present { try node.start(Program.vikdb, adding: ["-bootstrap-without", String(absent)]) }
             for node in present { try node.waitUntilReady() }
 
-            let run = try Finished(["lock", "job", "--", "true"], at: present)
+            let run = try Finished(
+                Program.vikdb, ["lock", "-endpoints", "127.0.0.1:\(present[0].apiPort)", "job", "--", "true"])
             #expect(run.exit == .code(0), "\(run.errors)")
         }
 

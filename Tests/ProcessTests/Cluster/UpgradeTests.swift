@@ -94,7 +94,10 @@ extension ProcessTests {
             for node in alive { try node.start() }
 
             try Self.waitForLevel(.oldest, of: cluster)
-            #expect(try Finished(["lock", "job", "--", "true"], at: alive).exit == .code(0))
+            #expect(
+                try Finished(
+                    Program.vikdb, ["lock", "-endpoints", "127.0.0.1:\(alive[0].apiPort)", "job", "--", "true"]
+                ).exit == .code(0))
             #expect(try Finished(["get", "old"], at: alive).output.hasPrefix("kept"))
         }
 

@@ -118,7 +118,8 @@ extension ProcessTests {
             let expected = try setup.fingerprint(of: "node")
             let editors = ["sed 's/$/\\r/'", "iconv -t UTF-16", "sed 's/.*/  & \\n/'", "head -c -1"]
             for editor in editors {
-                try setup.succeed("rm -r node; \(editor) < prod/node1.bundle | vikdb setup install - -into node")
+                try setup.succeed("rm -r node; \(editor) < prod/node1.bundle > saved")
+                try setup.succeed("vikdb setup install saved -into node")
                 #expect(try setup.fingerprint(of: "node") == expected, "\(editor)")
             }
         }

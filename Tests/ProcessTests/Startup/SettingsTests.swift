@@ -50,7 +50,7 @@ extension ProcessTests {
             ("\nwal-path = # none", .utf8, ":2: ", "expected name = value"),
             ("wal-path = \"/none/x", .utf8, ":1: ", "the quote \" is not closed"),
             ("wal-path = \"/none\"/x", .utf8, ":1: ", "something follows the closing quote"),
-            ("# Größe\nwal-path = /none/ü", .isoLatin1, ":2: ", "UTF-8"),
+            ("# Größe\nwal-path = /none/ü", .isoLatin1, ": ", "UTF-8"),
             ("wal-path = /none/x", .utf16LittleEndian, ":1: ", "UTF-8"),
         ])
         func invalidConfigFileIsRejectedWithItsLineAndCause(

@@ -98,7 +98,8 @@ extension PlayedMember.State {
         let sender = Hello.Sender(
             member: own.id, store: own.store, nodeName: own.nodeName, address: own.address, apiAddress: "127.0.0.1:1")
         var answer = Hello(
-            channel: hello.channel, from: sender, to: hello.member, clusterID: configuration.clusterID, state: .entries)
+            features: HelloFeatures.required.rawValue, channel: hello.channel, from: sender, to: hello.member,
+            clusterID: configuration.clusterID, state: .entries)
         answer.isPeerUnknown = hello.member != id
         return answer
     }

@@ -33,11 +33,13 @@ import VikWire
         #expect(try blind.view().stateHash() != younger.view().stateHash())
     }
 
-    /// A store must stay readable by the previous build for as long as its level is held.
-    @Test(arguments: [(Level.cleanup, 3), (.counters, 7)] as [(Level, UInt32)])
-    func metadataOfPutsIsRecordedOnlyFromLevel6(level: Level, version: UInt32) throws {
+    /// A store must stay readable by the previous release for as long as its level is held.
+    @Test(arguments: [(Level.oldest, 13), (.safeDefaults, 14)] as [(Level, UInt32)])
+    func newestTableFormatIsWrittenOnlyAtItsLevel(level: Level, version: UInt32) throws {
         let put = Transaction(then: [.put(key: Self.key, value: [8])]).encoded()
-        #expect(try TableBytes.version(after: [put, put], at: level) == version)
+        let conditional = Transaction(
+            conditions: [.init(key: [9], .number(.version, .equal, [0]))], then: [.put(key: Self.key, value: [8])])
+        #expect(try TableBytes.version(after: [put, put, conditional.encoded()], at: level) == version)
     }
 
     /// If a transaction's conditions held, its log entry fully describes its effects, unless it deleted keys in a

@@ -101,11 +101,6 @@ import VikWire
         #expect(try ClusterModel(of: store.engine).leases.keys.sorted() == [1])
     }
 
-    @Test(arguments: [(Level.idempotencyKeys, 5), (.cleanup, 6)] as [(Level, UInt32)])
-    func onlyADigestNeedsVersion6Tables(level: Level, version: UInt32) throws {
-        #expect(try TableBytes.version(after: [Self.marked(Self.colliding[0], at: level)], at: level) == version)
-    }
-
     /// A plain write behaves the same with an idempotency key.
     @Test func plainPutWithAnIdempotencyKeyRemainsABlindWrite() throws {
         let store = try Store()
@@ -169,14 +164,5 @@ import VikWire
         store.engine = copy
         #expect(copy.statistics.idempotencyKeys == 1)
         #expect(try store.put("a", "first").firstRun == 1)
-    }
-
-    /// A store without idempotency keys keeps the older table format, so that an earlier build can read it.
-    @Test func onlyStoresWithIdempotencyKeysNeedVersion5Tables() throws {
-        for (key, version) in [(nil, 2), (IdempotencyKey([1], for: ByteBuffer()), 5)] as [(IdempotencyKey?, UInt32)] {
-            var transaction = Transaction(then: [.put(key: [1], value: [])])
-            transaction.idempotencyKey = key
-            #expect(try TableBytes.version(after: [transaction.encoded()], at: .cleanup) == version)
-        }
     }
 }

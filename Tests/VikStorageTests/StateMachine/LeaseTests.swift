@@ -51,13 +51,6 @@ import VikWire
         #expect(try engine.view().items().count == 5)
     }
 
-    /// A store without expiring keys keeps the older table format, so that an earlier build can read it.
-    @Test func onlyStoresWithExpiringKeysNeedVersion4Tables() throws {
-        for (payload, version) in [(Self.put(0..<1, .unlimited), 2), (Self.put(0..<1, .limited(.seconds(1))), 4)] {
-            #expect(try TableBytes.version(after: [payload], at: .cleanup) == UInt32(version))
-        }
-    }
-
     /// The count is exported as a counter metric, so it must never decrease.
     @Test func theCountOfExpiredKeysSurvivesASnapshot() throws {
         let engine = try Engine.open()

@@ -77,7 +77,7 @@ struct FileDumpTests {
     @Test(arguments: [("000002", true), ("000004", false)])
     func aTable(number: String, isCompressed: Bool) throws {
         let lines = try dump("/data/tables/\(number).sst", of: try SmallStore().fileSystem)
-        #expect(lines[0].hasPrefix("table \(number.last!), format 2, "))
+        #expect(lines[0].hasPrefix("table \(number.last!), format 13, "))
         for (line, name) in zip(lines[1...3], ["index", "filter", "properties"]) {
             #expect(line.hasPrefix("footer: \(name) block at offset "))
         }

@@ -116,18 +116,12 @@ def test_a_node_that_stops_sending_progress_is_left(fake_node, monkeypatch):
 
 
 @pytest.mark.real_time
-def test_a_node_without_frequent_progress_is_kept_as_long_as_it_answers_probes(fake_node, monkeypatch):
+def test_a_node_that_is_slow_to_begin_is_kept_as_long_as_it_answers_probes(fake_node, monkeypatch):
     monkeypatch.setattr(_watch_reader, "PROGRESS_SILENCE", 2)
-    older = fake_node(
-        failure(400, "bad_request", error='unknown parameter "progress"'),
-        Reply(200, [CREATED], hangs=True),
-        success(),
-        Reply(503, b""),
-    )
+    slow = fake_node(Reply(200, [], hangs=True), success(), Reply(503, b""))
     healthy = fake_node(Reply(200, [CREATED, change(6)]))
-    assert next(vikdb.Client([older.url, healthy.url]).watch("a")).version == 6
-    assert "progress" not in query(older.requests[1])
-    assert [request.path for request in older.requests[2:]] == ["/readyz?allow_full_disk=true"] * 2
+    assert next(vikdb.Client([slow.url, healthy.url]).watch("a")).version == 6
+    assert [request.path for request in slow.requests[1:]] == ["/readyz?allow_full_disk=true"] * 2
 
 
 def test_a_watch_asks_other_nodes_for_changes_that_one_has_discarded(fake_node):

@@ -83,11 +83,9 @@ struct SetupInstallCommand: Subcommand {
         } catch {
             throw CommandFailure(error.sentence)
         }
-        guard let contents = try input.whole(limit: NodeBundle.maxBytes) else {
-            throw CommandFailure("\(input.path): it is too large for a bundle")
-        }
+        let text: String = try input.text(limit: NodeBundle.maxBytes)
         do throws(NodeBundle.Defect) {
-            return try NodeBundle(parsing: Array(contents.readableBytesView))
+            return try NodeBundle(parsing: Array(text.utf8))
         } catch {
             throw CommandFailure("\(input.path): \(error.reason)")
         }

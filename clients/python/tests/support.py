@@ -96,7 +96,8 @@ class Reply:
 
 
 def success(**fields):
-    return Reply(200, {"success": True, **fields})
+    headers = {"ETag": f'"{fields["version"]}"', "Vik-Index": fields["version"]} if "version" in fields else None
+    return Reply(200, {"success": True, **fields}, headers)
 
 
 def failure(status, code, **fields):
@@ -157,4 +158,5 @@ def relay(request, url):
     with contextlib.closing(http.client.HTTPConnection(url.removeprefix("http://"), timeout=PATIENCE)) as upstream:
         upstream.request(request.command, request.path, request.body or None, dict(request.headers))
         response = upstream.getresponse()
-        return Reply(response.status, response.read())
+        headers = {name: value for name, value in response.getheaders() if name.lower().startswith(("etag", "vik-"))}
+        return Reply(response.status, response.read(), headers)

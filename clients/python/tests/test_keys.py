@@ -318,7 +318,7 @@ def test_both_clients_have_the_same_documented_methods():
         (lambda db: db.put("a", "x", if_version=1, if_exists=True), ValueError, "only one"),
         (lambda db: db.put("a", "x", if_version="1\r\n"), TypeError, "int"),
         (lambda db: db.put("a", "x", idempotency_key="a\r\nb: c"), ValueError, "printable"),
-        (lambda db: db.put("a", bytes(32 << 20)), vikdb.Error, "larger than"),
+        (lambda db: db.put("a", bytes(33 << 20)), vikdb.Error, "larger than"),
         (lambda db: db.get("a", at=datetime(2026, 1, 1)), ValueError, "time zone"),
         (lambda db: db.increment("a", 0.5), TypeError, "int"),
         (lambda db: db.delete_prefix(""), ValueError, "every key"),
@@ -432,3 +432,19 @@ def test_tools_see_the_synchronous_client_as_synchronous():
     assert inspect.unwrap(vikdb.Client.get) is vikdb.Client.get
     assert typing.get_origin(inspect.signature(vikdb.Client.scan).return_annotation) is Generator
     assert typing.get_origin(typing.get_type_hints(vikdb.Client.history)["return"]) is Generator
+
+
+def test_no_spelling_of_a_key_stands_for_another(db):
+    keys = ["a/b", "a//b", "/a/b", "a/b/", "a/./b", "a/../b", ".", "..", "...", "a%2Fb", "a/b\n", "a/b?c", "é/b"]
+    for key in keys:
+        db.put(key, key)
+    assert [db.get(key).text for key in keys] == keys
+    assert {entry.key for entry in db.scan()} >= set(keys)
+
+
+@pytest.mark.parametrize("value", [b"", b'{"success":false,"code":"key_not_found"}', bytes(range(256)) * 4096], ids=len)
+def test_a_value_is_never_taken_for_a_response(db, value):
+    version = db.put("plain", value, ttl=60.5)
+    entry = db.get("plain")
+    assert (entry.value, entry.version) == (value, version)
+    assert 0 < entry.expires_in <= 61

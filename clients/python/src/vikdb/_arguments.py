@@ -2,6 +2,7 @@
 
 import base64
 import math
+import re
 from datetime import datetime, timedelta, timezone
 from typing import Any
 from urllib.parse import quote
@@ -10,6 +11,10 @@ Data = str | bytes
 Duration = float | timedelta
 Point = int | datetime
 Json = dict[str, Any]
+
+# Proxies may decode escapes, merge slashes and resolve dots, which would turn any other key into a different one.
+_PLAIN_SEGMENT = rb"(?!\.\.?(/|$))[A-Za-z0-9._:@-]+"
+_PLAIN_KEY = re.compile(_PLAIN_SEGMENT + rb"(/" + _PLAIN_SEGMENT + rb")*")
 
 
 def to_bytes(data: Data, name: str) -> bytes:
@@ -37,6 +42,11 @@ def to_base64(data: bytes) -> str:
 
 def key_path(key: bytes) -> str:
     return "/kv/" + _to_url_base64(key)
+
+
+def raw_path(key: bytes) -> str | None:
+    """Where the value is the whole body, which saves Base64 and JSON. None unless the key is a plain path."""
+    return "/raw/" + key.decode() if _PLAIN_KEY.fullmatch(key) else None
 
 
 def _to_url_base64(data: bytes) -> str:

@@ -104,8 +104,9 @@ class Connection:
         if not TARGET.fullmatch(target):
             raise Error(f"{self.endpoint} sent a next_path that is not VikDB's")
         lines = [f"{method} {target} HTTP/1.1", f"Host: {self.endpoint.authority}", *map(": ".join, headers.items())]
-        if body:
-            lines += ["Content-Type: application/json", f"Content-Length: {len(body)}"]
+        if body or method == "PUT":
+            kind = "octet-stream" if target.startswith("/raw/") else "json"
+            lines += [f"Content-Type: application/{kind}", f"Content-Length: {len(body)}"]
         rest = memoryview("\r\n".join([*lines, "", ""]).encode() + body)
         for event in ANY_REQUEST:
             self._http.send(event)
@@ -129,14 +130,16 @@ class Connection:
         return bytes(event.data) if isinstance(event, h11.Data) else None
 
     async def read_body(self, limit: Limit) -> bytes:
-        body = bytearray()
-        while (piece := await self.read_piece(limit)) is not None:
-            body += piece
-            if len(body) > PIECE_BYTES and now() >= limit.deadline:
+        pieces: list[bytearray | bytes] = []
+        size = 0
+        while isinstance(event := await self._next_event(limit), h11.Data):
+            pieces.append(event.data)
+            size += len(event.data)
+            if size > PIECE_BYTES and now() >= limit.deadline:
                 raise TimeoutError("no response in time")
-            if len(body) > MAX_BODY_BYTES:
+            if size > MAX_BODY_BYTES:
                 raise ConnectionError(f"the response is larger than {MAX_BODY_BYTES >> 20} MiB")
-        return bytes(body)
+        return b"".join(pieces)
 
     def finish(self) -> bool:
         """Ends an exchange. Returns whether the connection can carry another."""

@@ -59,25 +59,35 @@ class Request:
             raise ValueError("idempotency_key must be a str of printable ASCII, such as str(uuid.uuid4())")
 
     @property
+    def is_raw(self) -> bool:
+        return self.target.startswith("/raw/")
+
+    @property
     def writes_keys(self) -> bool:
         """Such a write must not be applied twice. Requests about leases can be repeated without harm."""
-        return self.is_write and self.target.startswith("/kv/")
+        return self.is_write and self.target.startswith(("/kv/", "/raw/"))
 
 
 class Response:
     """A complete response.
 
     Attributes:
-        fields: Its JSON; empty unless a node sent it.
+        fields: Its JSON, or the headers of a raw value under their names in JSON; empty unless a node sent it.
+        value: The body of a raw read, which is never parsed.
         turn: That of the attempt that got it.
     """
 
     turn: int = 0
+    value: bytes | None = None
 
-    def __init__(self, status: int, headers: dict[str, str], body: bytes = b"") -> None:
+    def __init__(self, status: int, headers: dict[str, str], body: bytes = b"", is_raw: bool = False) -> None:
         self.status = status
         self.headers = headers
         self._body = body
+        if is_raw and status == 200:
+            self.value = body
+            self.fields = _raw_fields(headers)
+            return
         fields = decode(body)
         # Only the status of the cluster has no "success".
         self.fields = fields if isinstance(fields.get("success", fields.get("replication")), bool) else {}
@@ -127,6 +137,18 @@ class Response:
             return f"{source} expects TLS: write https://"
         # A foreign body is not quoted, because it may repeat the request's token.
         return f"{source} sent a response with status {self.status} that is not VikDB's"
+
+
+def _raw_fields(headers: dict[str, str]) -> Json:
+    """Empty unless the headers are a node's. A proxy that compresses the body makes its tag a weak one."""
+    texts = {
+        "index": headers.get("vik-index", ""),
+        "version": headers.get("etag", "").removeprefix("W/").strip('"'),
+        "lease": headers.get("vik-lease", ""),
+        "expires_in": headers.get("vik-expires-in", ""),
+    }
+    fields = {name: int(text) for name, text in texts.items() if text.isdecimal()}
+    return fields if "index" in fields and "version" in fields else {}
 
 
 def encode(fields: Json) -> bytes:

@@ -45,12 +45,13 @@ class Operations:
             stale: Read one node's state, which needs no majority but may be out of date.
         """
         name = arguments.key_bytes(key)
-        path = arguments.target(arguments.key_path(name), at=arguments.point(at, "at"), consistency=_consistency(stale))
+        path = arguments.raw_path(name) or arguments.key_path(name)
+        path = arguments.target(path, at=arguments.point(at, "at"), consistency=_consistency(stale))
         try:
-            fields = await self._send(Request("GET", path, reads_past=at is not None))
+            response = await self._router.send(Request("GET", path, reads_past=at is not None))
         except KeyNotFound:
             return None
-        return parse_entry(fields, arguments.key_text(name))
+        return parse_entry(response.fields, arguments.key_text(name), value=response.value)
 
     async def put(
         self,
@@ -75,9 +76,14 @@ class Operations:
             if_exists: Raise ConditionFailed unless the key exists (True) or is missing (False).
             idempotency_key: Apply the write once, even if another call or process repeats it with this key.
         """
-        path = arguments.key_path(arguments.key_bytes(key))
-        fields = {"value": arguments.to_base64(arguments.to_bytes(value, "the value"))}
-        body = encode(fields | arguments.expiry(ttl, lease, keep_ttl))
+        name = arguments.key_bytes(key)
+        body = arguments.to_bytes(value, "the value")
+        expiry = arguments.expiry(ttl, lease, keep_ttl)
+        if path := arguments.raw_path(name):
+            path = arguments.target(path, **expiry)
+        else:
+            path = arguments.key_path(name)
+            body = encode({"value": arguments.to_base64(body)} | expiry)
         headers = arguments.precondition(if_version, if_exists)
         request = Request("PUT", path, body, headers, is_write=True, idempotency_key=idempotency_key)
         return int((await self._send(request))["version"])

@@ -241,4 +241,4 @@ class Router:
             connection.close()
             raise
         (self._reserve if self._uses_reserve else self._pool).give_back(connection)
-        return Response(status, headers, body)
+        return Response(status, headers, body, is_raw=request.is_raw and not request.is_write)

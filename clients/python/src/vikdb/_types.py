@@ -75,11 +75,11 @@ def parse_key(text: str) -> str:
     return key_text(b64decode(text))
 
 
-def parse_entry(fields: Json, key: str | None = None, version: int | None = None) -> Entry:
-    """Some responses leave out the key or the version, because the context implies it."""
+def parse_entry(fields: Json, key: str | None = None, version: int | None = None, value: bytes | None = None) -> Entry:
+    """Some responses leave out the key or the version, because the context implies it, or carry the value apart."""
     return Entry(
         key=key or parse_key(fields["key"]),
-        value=b64decode(fields.get("value", "")),
+        value=b64decode(fields.get("value", "")) if value is None else value,
         version=version or fields["version"],
         lease=fields.get("lease"),
         expires_in=fields.get("expires_in"),

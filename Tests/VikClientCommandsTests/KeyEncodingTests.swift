@@ -19,4 +19,14 @@ import VikClientCommands
         let failure = try #require(throws: CommandFailure.self) { try encoding.bytes(of: text) }
         #expect(failure.status == EX_USAGE)
     }
+
+    @Test func textShowsEveryByteOnOneHarmlessLine() {
+        let cases: [([UInt8], String)] = [
+            ([], ""), (Array("a: é\n\tb\\".utf8), #"a: é\n\tb\\"#),
+            ([0, 0x0D, 0x1B, 0x7F], #"\u{0}\u{d}\u{1b}\u{7f}"#),
+            (Array("\u{85}😀\u{202E}z\u{61C}".utf8), #"\u{85}😀\u{202e}z\u{61c}"#),
+            (Array("é\n".utf8) + [0xFF, 0x41, 0], #"\xc3\xa9\n\xffA\u{0}"#), ([0xE2, 0x80], #"\xe2\x80"#),
+        ]
+        for (bytes, text) in cases { #expect(KeyEncoding.text.text(of: Data(bytes)) == text) }
+    }
 }

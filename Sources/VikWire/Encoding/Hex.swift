@@ -1,8 +1,16 @@
 /// Bytes as pairs of hexadecimal digits.
+@usableFromInline
 package enum Hex {
+    /// - Parameter value: below 16.
+    @inlinable
+    package static func digit(_ value: UInt8) -> UInt8 {
+        value + (value < 10 ? UInt8(ascii: "0") : UInt8(ascii: "a") - 10)
+    }
+
+    /// Inlinable, because `-output hex` calls it for every value from another module.
+    @inlinable
     package static func encode(_ bytes: some Collection<UInt8>) -> String {
-        func digit(_ value: UInt8) -> UInt8 { value + (value < 10 ? UInt8(ascii: "0") : UInt8(ascii: "a") - 10) }
-        return String(unsafeUninitializedCapacity: 2 * bytes.count) { text in
+        String(unsafeUninitializedCapacity: 2 * bytes.count) { text in
             for (position, byte) in bytes.enumerated() {
                 text[2 * position] = digit(byte >> 4)
                 text[2 * position + 1] = digit(byte & 0xF)

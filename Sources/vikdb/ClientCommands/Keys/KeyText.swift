@@ -32,47 +32,64 @@ package enum KeyEncoding: String, CaseIterable, ExpressibleByArgument {
     /// Encodes bytes as a single line. The text encoding escapes invalid UTF-8 and characters that could mislead a
     /// reader in a terminal.
     package func text(of bytes: Data) -> String {
+        var output: [UInt8] = []
+        write(bytes, to: &output)
+        return String(decoding: output, as: UTF8.self)
+    }
+
+    /// Appends ``text(of:)`` to `output`.
+    package func write(_ bytes: Data, to output: inout [UInt8]) {
         switch self {
-        case .text: Self.line(of: bytes)
-        case .base64: bytes.base64EncodedString()
-        case .hex: Hex.encode(bytes)
+        case .text: bytes.withUnsafeBytes { Self.escape($0, to: &output) }
+        case .base64: output += bytes.base64EncodedData()
+        case .hex: output += bytes.withUnsafeBytes { Hex.encode($0) }.utf8
         }
     }
 
-    /// Appends ``text(of:)`` to `output`, with a fast path for plain text, the common case.
-    package func write(_ bytes: Data, to output: inout Data) {
-        if self == .text, Self.isPlain(bytes) {
-            output.append(bytes)
-        } else {
-            output.append(contentsOf: text(of: bytes).utf8)
+    /// Copies the runs between escapes whole. In data that is not UTF-8, only ASCII can be shown as characters.
+    private static func escape(_ bytes: UnsafeRawBufferPointer, to output: inout [UInt8]) {
+        let isText: Bool = (try? UTF8Span(validating: bytes.assumingMemoryBound(to: UInt8.self).span)) != nil
+        var start: Int = 0
+        var position: Int = 0
+        while position < bytes.count {
+            let byte: UInt8 = bytes[position]
+            position += 1
+            if byte >= 0x20, byte < 0x7F, byte != UInt8(ascii: "\\") { continue }
+            let first: Int = position - 1
+            var scalar = Unicode.Scalar(byte)
+            if isText, byte >= 0x80 {
+                var decoder = UTF8()
+                var rest = bytes[first...].makeIterator()
+                if case .scalarValue(let decoded) = decoder.decode(&rest) { scalar = decoded }
+                position = first + UTF8.width(scalar)
+                guard scalar.isDeceptive else { continue }
+            }
+            if start < first { output += UnsafeRawBufferPointer(rebasing: bytes[start..<first]) }
+            start = position
+            output.append(UInt8(ascii: "\\"))
+            switch scalar {
+            case "\n": output.append(UInt8(ascii: "n"))
+            case "\t": output.append(UInt8(ascii: "t"))
+            case "\\": output.append(byte)
+            case _ where byte >= 0x80 && !isText:
+                output.append(UInt8(ascii: "x"))
+                appendDigits(of: scalar, to: &output)
+            default:
+                output.append(UInt8(ascii: "u"))
+                output.append(UInt8(ascii: "{"))
+                appendDigits(of: scalar, to: &output)
+                output.append(UInt8(ascii: "}"))
+            }
         }
+        output += UnsafeRawBufferPointer(rebasing: bytes[start...])
     }
 
-    /// Whether all bytes are printable ASCII that needs no escape.
-    private static func isPlain(_ bytes: Data) -> Bool {
-        bytes.withUnsafeBytes { $0.allSatisfy { (0x20...0x7E).contains($0) && $0 != UInt8(ascii: "\\") } }
-    }
-
-    private static func line(of bytes: Data) -> String {
-        if isPlain(bytes) { return String(decoding: bytes, as: UTF8.self) }
-        guard let text = String(validating: bytes, as: UTF8.self) else {
-            return bytes.map(escaped(byte:)).joined()
-        }
-        return text.unicodeScalars.map(escaped(_:)).joined()
-    }
-
-    /// For a byte of data that is not UTF-8, where only ASCII can be shown as characters.
-    private static func escaped(byte: UInt8) -> String {
-        byte < 0x80 ? escaped(UnicodeScalar(byte)) : "\\x" + Hex.encode([byte])
-    }
-
-    private static func escaped(_ scalar: UnicodeScalar) -> String {
-        switch scalar {
-        case "\n": "\\n"
-        case "\t": "\\t"
-        case "\\": "\\\\"
-        case _ where scalar.isDeceptive: "\\u{\(String(scalar.value, radix: 16))}"
-        default: String(scalar)
+    /// In hexadecimal, without leading zeros.
+    private static func appendDigits(of scalar: Unicode.Scalar, to output: inout [UInt8]) {
+        var shift: Int = max(0, 31 - scalar.value.leadingZeroBitCount) & ~3
+        while shift >= 0 {
+            output.append(Hex.digit(UInt8(scalar.value >> shift & 0xF)))
+            shift -= 4
         }
     }
 }

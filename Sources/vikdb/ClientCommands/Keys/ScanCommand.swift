@@ -166,16 +166,16 @@ struct ScanCommand: RemoteCommand {
     }
 
     private func text(of entries: ArraySlice<VikClient.Entry>) throws -> Data {
-        var text = Data()
+        var text: [UInt8] = []
         let encoder = JSONEncoder()
         encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
         encoder.keyEncodingStrategy = .convertToSnakeCase
         for entry in entries {
             let value = keysOnly ? nil : entry.value.data
             switch output {
-            case .json: text.append(try encoder.encode(Line(entry, value: value)))
+            case .json: text += try encoder.encode(Line(entry, value: value))
             case .raw:
-                text.append(value ?? entry.key.data)
+                text += value ?? entry.key.data
                 continue
             case .text, .base64, .hex:
                 keys.keyEncoding.write(entry.key.data, to: &text)
@@ -185,6 +185,6 @@ struct ScanCommand: RemoteCommand {
             }
             text.append(UInt8(ascii: "\n"))
         }
-        return text
+        return Data(text)
     }
 }

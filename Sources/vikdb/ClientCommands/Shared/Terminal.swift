@@ -37,7 +37,8 @@ enum Terminal {
 
     /// Truncates `text` to `limit` columns, with an ellipsis.
     static func cut(_ text: String, to limit: Int) -> String {
-        guard width(of: text) > limit else { return text }
+        // No character is shorter than a byte, and counting bytes is free.
+        guard text.utf8.count > limit, width(of: text) > limit else { return text }
         var kept = ""
         var width = 0
         var isInCode = false

@@ -168,7 +168,7 @@ struct WatchCommand: RemoteCommand {
 
     private func text(of event: WatchEvent) -> Data {
         if output == .raw { return event.value ?? Data() }
-        var text = Data(event.name.rawValue.utf8)
+        var text: [UInt8] = Array(event.name.rawValue.utf8)
         if let key = event.key {
             text.append(UInt8(ascii: "\t"))
             keys.keyEncoding.write(key, to: &text)
@@ -178,7 +178,7 @@ struct WatchCommand: RemoteCommand {
             output.encoding.write(value, to: &text)
         }
         text.append(UInt8(ascii: "\n"))
-        return text
+        return Data(text)
     }
 }
 

@@ -1,4 +1,5 @@
 import Testing
+import VikClient
 import VikTestSupport
 
 extension ProcessTests {
@@ -80,6 +81,19 @@ extension ProcessTests {
             let put = try shell.run(
                 "vikdb put k v -endpoints localhost:\(ports[0]) -tls-ca-file certs/ca.pem -timeout 60")
             #expect(put.exit == .code(0), "\(put.errors) \(nodes[0].errors)")
+        }
+
+        @Test(arguments: ["ed25519", "ec -pkeyopt ec_paramgen_curve:P-521"])
+        func swiftClientVerifiesEveryKeyThatANodeAccepts(key: String) async throws {
+            let shell = CommandShell()
+            try Self.issue(key, in: shell)
+            let port = Ports.take()
+            let node = try shell.start("node", "exec vikdb -data-dir node -addr localhost:\(port) \(Self.files)")
+            defer { node.kill() }
+            let directory = try shell.run("pwd").output.dropLast()
+            let tls = try VikClient.TLS(caFile: directory + "/certs/ca.pem")
+            let db = VikClient(["https://localhost:\(port)"], timeout: .seconds(60), configuration: .init(tls: tls))
+            #expect(try await db.put("k", "v") > 0)
         }
 
         @Test(arguments: ["ec -pkeyopt ec_paramgen_curve:P-224", "rsa:512"])

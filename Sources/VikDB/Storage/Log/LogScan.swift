@@ -2,8 +2,8 @@ import NIOCore
 import VikPlatform
 import VikWire
 
-/// Reads the records of a log in order and finds its end, without changing anything. Both recovery and ``LogInspection``
-/// build on it.
+/// Reads the records of a log in order and finds its end, without changing anything. Both recovery and
+/// ``LogInspection`` build on it.
 ///
 /// A damaged record is either torn or corrupt. It is torn if a crash happened before its group was synced: then neither
 /// the record nor anything after it was ever acknowledged. It is corrupt if the log was once durable beyond it, as

@@ -3405,8 +3405,9 @@ components:
                       properties:
                         file: {type: string}
                         offset: {type: integer, minimum: 0}
-                        reason: {type: string}
-                        in_history: {description: Present if only history is affected., type: boolean}
+                        reason:
+                          description: For a history table, it begins with `only history is affected`.
+                          type: string
               state:
                 type: object
                 required: [status]

@@ -78,7 +78,7 @@ package struct APIClientCredentials: Sendable {
     private static func contents(_ path: String?, of flag: String) throws(CredentialFileError) -> [UInt8]? {
         guard let path else { return nil }
         do throws(PrivateFile.Failure) {
-            return try PrivateFile.readUnchecked(path, maxBytes: maxFileBytes)
+            return try PrivateFile.readUnchecked(path, as: .pem, maxBytes: maxFileBytes)
         } catch {
             throw CredentialFileError(description: "\(PrivateFile.label(flag, path)): \(error)")
         }

@@ -89,6 +89,13 @@ package struct FileDamage: Equatable, Sendable {
         self.reason = reason.asCheckText
     }
 
+    /// Reads damage from a record, a report or a response.
+    package init(path: String, offset: UInt64?, fullReason: String) {
+        self.init(
+            path: path, offset: offset, reason: String(fullReason.trimmingPrefix(Self.historyPrefix)),
+            isInHistory: fullReason.hasPrefix(Self.historyPrefix))
+    }
+
     /// As in ``file``.
     package static func name(ofFileAt path: String) -> String {
         path.split(separator: "/").suffix(2).joined(separator: "/").asCheckText
@@ -96,8 +103,8 @@ package struct FileDamage: Equatable, Sendable {
 
     package var location: String { offset.map { "\(file) at \($0)" } ?? file }
 
-    /// Marks a history table in check records and reports, whose formats have no field for it.
-    fileprivate static let historyPrefix: String = "only history is affected: "
+    /// Marks a history table in records, reports and responses, whose formats have no field for it.
+    private static let historyPrefix: String = "only history is affected: "
 
     /// The reason as it is stored and shown.
     package var fullReason: String { isInHistory ? (Self.historyPrefix + reason).asCheckText : reason }
@@ -166,10 +173,7 @@ extension CheckResults {
             let file = try body.readWireString("damaged file", limit: String.maxCheckTextBytes)
             guard let offset: UInt64 = body.readInteger() else { throw .truncated("damaged file") }
             let reason = try body.readWireString("damage", limit: String.maxCheckTextBytes)
-            let found = FileDamage(
-                path: file, offset: offset == .max ? nil : offset,
-                reason: String(reason.trimmingPrefix(FileDamage.historyPrefix)),
-                isInHistory: reason.hasPrefix(FileDamage.historyPrefix))
+            let found = FileDamage(path: file, offset: offset == .max ? nil : offset, fullReason: reason)
             guard found.file == file else { throw .invalid("a damaged file has a whole path") }
             damage.append(found)
         }

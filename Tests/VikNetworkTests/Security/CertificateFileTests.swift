@@ -1,4 +1,3 @@
-import Foundation
 import Testing
 import VikNetwork
 import VikTestSupport
@@ -15,29 +14,6 @@ import VikTestSupport
         try PeerCredentials(certificate: certificate, key: key, authorities: authorities, secrets: [])
     }
 
-    private static func read(_ contents: [UInt8]) throws -> [UInt8] {
-        var text: [UInt8] = []
-        try withTemporaryDirectory { directory in
-            try Data(contents).write(to: URL(filePath: directory + "/file"))
-            text = try PrivateFile.readUnchecked(directory + "/file", maxBytes: 1 << 16)
-        }
-        return text
-    }
-
-    @Test func fileInAnotherEncodingIsRejectedWithTheCause() {
-        let failure = #expect(throws: PrivateFile.Failure.self) { try Self.read([0x23, 0xE9, 0x0A] + Self.own.key) }
-        #expect(failure?.description.contains("save it as UTF-8") == true)
-        let binary = #expect(throws: PrivateFile.Failure.self) { try Self.read([0x30, 0x82]) }
-        #expect(binary?.description.contains("openssl x509 -inform der") == true)
-    }
-
-    @Test func byteOrderMarkOfAConcatenatedFileHidesNoCertificate() throws {
-        let mark: [UInt8] = [0xEF, 0xBB, 0xBF]
-        let file = try Self.read(
-            mark + CertificateAuthority().files.certificate + mark + Self.authority.files.certificate)
-        #expect(try Self.credentials(authorities: file).objectionOfPeers == nil)
-    }
-
     private static let spellings: [(name: String, spell: @Sendable (String) -> [UInt8])] = [
         ("with CR LF", { Array($0.replacing("\n", with: "\r\n").utf8) }),
         ("with a byte order mark", { [0xEF, 0xBB, 0xBF] + Array($0.utf8) }),
@@ -45,6 +21,7 @@ import VikTestSupport
             "in UTF-16",
             { [0xFF, 0xFE] + $0.utf16.flatMap { unit -> [UInt8] in [UInt8(unit & 0xFF), UInt8(unit >> 8)] } }
         ),
+        ("after Latin-1", { Array("friendlyName: M".utf8) + [0xFC] + Array("ller\n\($0)".utf8) }),
         ("indented", { Array($0.replacing("\n", with: "\n    ").utf8) }),
         ("after a text", { Array("Certificate:\n    Data:\n        Version: 3 (0x2)\n\($0)".utf8) }),
         (
@@ -58,7 +35,7 @@ import VikTestSupport
 
     @Test(arguments: spellings.indices) func pemFilesAreReadRegardlessOfEncodingAndWhitespace(index: Int) throws {
         let (name, spell) = Self.spellings[index]
-        func spelled(_ text: [UInt8]) throws -> [UInt8] { try Self.read(spell(String(decoding: text, as: UTF8.self))) }
+        func spelled(_ text: [UInt8]) -> [UInt8] { spell(String(decoding: text, as: UTF8.self)) }
         let credentials = try Self.credentials(
             certificate: spelled(Self.own.certificate), key: spelled(Self.own.key),
             authorities: spelled(Self.authority.files.certificate))
@@ -97,6 +74,7 @@ import VikTestSupport
         // No part of a key is shown, however it was damaged.
         let bare = String(decoding: Self.own.key, as: UTF8.self).replacing("KEY-----\n", with: "KEY")
         #expect(CredentialsError.noCertificate.hint(about: Array(bare.utf8)) == "")
+        #expect(CredentialsError.noKey.hint(about: [0x30, 0x82]).contains("openssl x509 -inform der"))
         #expect(CredentialsError.noKey.hint(about: []) == "")
         #expect(CredentialsError.otherKey.file == .key && CredentialsError.notAnAuthority.file == .authorities)
     }

@@ -28,6 +28,13 @@ import VikTestSupport
         }
     }
 
+    @Test func fileInAnotherEncodingIsRejectedWithTheCause() throws {
+        try Self.withFile([0x23, 0xE9, 0x0A] + Self.token.utf8) { path in
+            let failure = #expect(throws: PrivateFile.Failure.self) { try TokenFile.rootToken(at: path) }
+            #expect(failure?.description.contains("save it as UTF-8") == true)
+        }
+    }
+
     @Test func onlyTheRootTokenFileMayBeEmpty() throws {
         try Self.withFile("\n".utf8) { path in
             #expect(throws: PrivateFile.Failure.self) { try TokenFile.clientToken(at: path) }

@@ -106,7 +106,10 @@ package enum CredentialsError: Error, CustomStringConvertible {
     package func hint(about file: [UInt8]) -> String {
         guard [.noCertificate, .noAuthority, .noKey].contains(self) else { return "" }
         let labels = Set(PEMBlock.all(in: file).map(\.label)).sorted()
-        return labels.isEmpty ? "" : ", only \(labels.joined(separator: " and ").lowercased())"
+        if !labels.isEmpty { return ", only \(labels.joined(separator: " and ").lowercased())" }
+        // DER starts with this byte.
+        guard file.first == 0x30 else { return "" }
+        return "; it may be in DER (convert with openssl x509 -inform der) or PKCS #12 (convert with openssl pkcs12)"
     }
 }
 

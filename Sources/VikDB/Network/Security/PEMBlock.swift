@@ -9,7 +9,9 @@ struct PEMBlock {
 
     /// Finds the blocks in a user-supplied file. Ignores whitespace and any text between blocks, such as the output of
     /// `openssl x509 -text`.
-    static func all(in text: [UInt8]) -> [PEMBlock] {
+    static func all(in file: [UInt8]) -> [PEMBlock] {
+        // PEM is ASCII, so dropping all other bytes undoes byte order marks and UTF-16.
+        let text: [UInt8] = file.filter { (1..<0x80).contains($0) }
         let markers = text.split(separator: PEMMarker.dash).compactMap { PEMMarker($0, in: text) }
         return markers.indices.filter { markers[$0].isBegin }.map { place in
             let begin = markers[place]

@@ -19,10 +19,12 @@ package enum PrivateFile {
         package let description: String
     }
 
-    /// The first byte of DER.
-    private static let sequenceTag: UInt8 = 0x30
-    private static let derAdvice: String =
-        "it is not text; it may be in DER (convert with openssl x509 -inform der) or PKCS #12 (convert with openssl pkcs12)"
+    package enum Format {
+        /// Returned in UTF-8.
+        case text
+        /// Returned as it is. Only the ASCII blocks matter, and OpenSSL writes Latin-1 between them.
+        case pem
+    }
 
     /// Explains why others could read or have written the file, and how to fix that. Returns nil if it is private.
     ///
@@ -44,10 +46,10 @@ package enum PrivateFile {
         return nil
     }
 
-    /// The text of a file, in UTF-8.
-    ///
     /// - Parameter isPublic: others may read the file, such as a certificate, but not modify it.
-    package static func read(_ path: String, maxBytes: Int, isPublic: Bool = false) throws(Failure) -> [UInt8] {
+    package static func read(_ path: String, as format: Format = .text, maxBytes: Int, isPublic: Bool = false)
+        throws(Failure) -> [UInt8]
+    {
         // Without O_NONBLOCK, opening a FIFO would block.
         let descriptor = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK | O_NOCTTY)
         guard descriptor >= 0 else { throw lastError() }
@@ -60,6 +62,7 @@ package enum PrivateFile {
         if let objection = objection(to: file, in: folders, as: geteuid(), isPublic: isPublic) {
             throw Failure(description: objection)
         }
+        if format == .pem { return try contents(descriptor, maxBytes: maxBytes) }
         // By now, the path may lead to a file that was not checked.
         return try text(of: descriptor, at: "/proc/self/fd/\(descriptor)", maxBytes: maxBytes)
     }
@@ -73,11 +76,14 @@ package enum PrivateFile {
         return isPath ? "\(flag) \(path)" : "the file of \(flag)"
     }
 
-    /// The same without checking its owner or permissions. Blocks on a pipe.
-    package static func readUnchecked(_ path: String, maxBytes: Int) throws(Failure) -> [UInt8] {
+    /// Reads a file without checking its owner or permissions. Blocks on a pipe.
+    package static func readUnchecked(_ path: String, as format: Format = .text, maxBytes: Int) throws(Failure)
+        -> [UInt8]
+    {
         let descriptor = open(path, O_RDONLY | O_CLOEXEC | O_NOCTTY)
         guard descriptor >= 0 else { throw lastError() }
         defer { close(descriptor) }
+        if format == .pem { return try contents(descriptor, maxBytes: maxBytes) }
         return try text(of: descriptor, at: path, maxBytes: maxBytes)
     }
 
@@ -100,7 +106,7 @@ package enum PrivateFile {
         var status = stat()
         let isRegular: Bool = fstat(descriptor, &status) == 0 && Facts(status).isRegular
         guard let text = isRegular ? SavedText.read(path) : SavedText.decode(utf8: bytes) else {
-            throw Failure(description: bytes.first == sequenceTag ? derAdvice : SavedText.objection)
+            throw Failure(description: SavedText.objection)
         }
         return Array(text.utf8)
     }

@@ -9,10 +9,9 @@ struct CheckOverview: Decodable {
         let file: String
         let offset: UInt64?
         let reason: String
-        let inHistory: Bool?
 
         var location: String { offset.map { "\(file) at \($0)" } ?? file }
-        var isInHistory: Bool { inHistory == true }
+        var isInHistory: Bool { FileDamage(path: file, offset: offset, fullReason: reason).isInHistory }
     }
 
     struct Part: Decodable {

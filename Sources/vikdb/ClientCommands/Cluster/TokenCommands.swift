@@ -151,7 +151,7 @@ struct TokenCommands: RemoteCommand {
     private static func secret(in file: String) throws -> String {
         // The path is not quoted, since it may be a secret that was given by mistake.
         guard let content = try? InputStream(file).text(limit: 1 << 12) else {
-            throw CommandFailure("-secret-file cannot be read as text, or is too large for a secret", status: EX_IOERR)
+            throw CommandFailure("-secret-file cannot be read as UTF-8, or is too large for a secret", status: EX_IOERR)
         }
         guard let secret = try? TokenFile.text(in: Array(content.utf8)) else {
             throw CommandFailure(

@@ -158,7 +158,7 @@ struct CertsCommand: Subcommand {
     private func namesForRenewal(_ given: [String]) -> [String] {
         let path = "\(dir)/\(given[0]).pem"
         // Its owner is not checked, because it may belong to a service.
-        let file = try? PrivateFile.readUnchecked(path, maxBytes: Self.maxFileBytes)
+        let file = try? PrivateFile.readUnchecked(path, as: .pem, maxBytes: Self.maxFileBytes)
         guard let former = file.flatMap({ PeerCertificate(pem: $0) }) else {
             StandardError.warn("certs", "\(path) is missing or unreadable, so it gets only the names given here")
             return given
@@ -237,7 +237,7 @@ struct CertsCommand: Subcommand {
 
     private func read(_ path: String, isPublic: Bool) throws(NewFile.Failure) -> [UInt8] {
         do throws(PrivateFile.Failure) {
-            return try PrivateFile.read(path, maxBytes: Self.maxFileBytes, isPublic: isPublic)
+            return try PrivateFile.read(path, as: .pem, maxBytes: Self.maxFileBytes, isPublic: isPublic)
         } catch {
             throw NewFile.Failure(path: path, reason: "\(error)")
         }

@@ -41,7 +41,7 @@ enum CredentialFiles {
 
         private func contents(_ file: File, isPublic: Bool = false) throws(StartError) -> [UInt8] {
             do throws(PrivateFile.Failure) {
-                return try PrivateFile.read(file.path, maxBytes: maxCertificateBytes, isPublic: isPublic)
+                return try PrivateFile.read(file.path, as: .pem, maxBytes: maxCertificateBytes, isPublic: isPublic)
             } catch {
                 throw .flags("\(PrivateFile.label(file.flag, file.path)): \(error)")
             }

@@ -31,7 +31,6 @@ extension JSONWriter {
                 json.field("file", damage.file)
                 if let offset = damage.offset { json.field("offset", offset) }
                 json.field("reason", damage.fullReason)
-                if damage.isInHistory { json.field("in_history", true) }
             }
         }
         object("state") { json in

@@ -61,7 +61,8 @@ extension FlagValues {
     static func level(_ text: String) throws -> Level {
         guard let number = UInt16(text), let level = Level(rawValue: number), level >= .oldest else {
             throw ValidationError(
-                "expected a level from \(Level.oldest) to \(Level.newest); to let it rise, remove the flag")
+                "expected a level from \(Level.oldest) to \(Level.newest); give \(Level.oldest) to keep the way back to the previous release"
+            )
         }
         return level
     }

@@ -107,7 +107,8 @@ let package = Package(
         .systemLibrary(name: "CVikOpenSSL", pkgConfig: "libcrypto", providers: [.apt(["libssl-dev"])]),
         .systemLibrary(name: "CVikLinux"),
         .target(name: "CVikDocuments"),
-        .target(name: "VikWire", dependencies: ["CVikZlib", "CVikDeflate", nioCore], swiftSettings: strict),
+        .target(name: "VikText", dependencies: [nioCore], swiftSettings: isPinned ? strict : language),
+        .target(name: "VikWire", dependencies: ["VikText", "CVikZlib", "CVikDeflate", nioCore], swiftSettings: strict),
 
         // The node, from the bottom up. docs/architecture.md says what each layer does.
         layer("Platform", on: [], with: ["CVikLinux", deque]),
@@ -124,7 +125,7 @@ let package = Package(
             path: sources("VikDB") + "/Server", swiftSettings: strict),
 
         .target(
-            name: "VikClient", dependencies: [nioCore, nioPosix, nioSSL, nioHTTP1, logging] + services,
+            name: "VikClient", dependencies: ["VikText", nioCore, nioPosix, nioSSL, nioHTTP1, logging] + services,
             // In other packages it meets newer dependencies, which may deprecate or move what it uses.
             swiftSettings: language + (isPinned ? warnings : [])),
         .target(

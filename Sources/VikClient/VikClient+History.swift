@@ -115,8 +115,8 @@ extension VikClient {
             }
 
             private func read(_ path: String) async throws -> HistoryResponse {
-                guard let body: HistoryResponse = try await scan.client.sendWithinPageLimit(.history(path)).decoded()
-                else { throw VikError.unexpectedResponse() }
+                let body = try HistoryResponse(parsing: await scan.client.sendWithinPageLimit(.history(path)))
+                guard body.hasItems else { throw VikError.unexpectedResponse() }
                 return body
             }
 
@@ -226,7 +226,10 @@ extension VikClient {
     private func currentVersion() async throws -> UInt64 {
         let request = APIRequest(.get, "/history?key=-&keys_only=true&limit=1&consistency=linearizable")
         let response = try await response(to: request)
-        return response.status == 403 ? 0 : try response.decoded(HistoryResponse.self, answering: request).index
+        struct Position: Decodable {
+            let index: UInt64
+        }
+        return response.status == 403 ? 0 : try response.decoded(Position.self, answering: request).index
     }
 
     private func revisions(_ keys: String, _ since: Point?) -> HistoryScan<Revision> {
@@ -238,7 +241,7 @@ extension VikClient {
     private func differences(_ keys: String, _ since: Point) -> HistoryScan<Difference> {
         HistoryScan(client: self, path: "/history/diff?encoding=base64&consistency=linearizable&\(keys)") {
             body throws(VikError) in
-            Difference(before: try body.before?.revision(key: body.key), after: try body.revision())
+            Difference(before: try body.before.first?.revision(key: body.entry.key), after: try body.revision())
         }.setting("since", since.parameter)
     }
 }
@@ -262,34 +265,57 @@ extension APIRequest {
     }
 }
 
-private struct HistoryResponse: Decodable {
-    let items: [RevisionBody]
-    let index: UInt64
-    let since: UInt64?
-    let oldest: UInt64
-    let nextPath: String?
+private struct HistoryResponse: ResponseObject {
+    var items: [RevisionBody] = []
+    /// Another server's JSON must not pass for an empty history.
+    var hasItems: Bool = false
+    var index: UInt64 = 0
+    var since: UInt64?
+    var oldest: UInt64 = 0
+    var nextPath: String?
+
+    mutating func read(_ name: String, from json: inout ResponseReader) throws(VikError) {
+        switch name {
+        case "items": (items, hasItems) = (try json.objects(), true)
+        case "index": index = try json.number() as UInt64
+        case "since": since = try json.number() as UInt64
+        case "oldest": oldest = try json.number() as UInt64
+        case "next_path": nextPath = try json.text()
+        default: try json.skip()
+        }
+    }
 }
 
-/// A class, because it contains another one.
-private final class RevisionBody: Decodable, Sendable {
-    let key: Data?
-    let op: String
-    let value: Data?
-    let version: UInt64
-    let time: String?
-    let token: String?
-    let expires: Bool?
-    let lease: UInt64?
-    let touched: UInt64?
-    let before: RevisionBody?
+private struct RevisionBody: ResponseObject, Sendable {
+    var op: String = ""
+    var time: String?
+    var token: String?
+    var expires: Bool = false
+    var touched: UInt64?
+    /// At most one. A struct cannot contain an optional of itself.
+    var before: [RevisionBody] = []
+    var entry = EntryBody()
+
+    mutating func read(_ name: String, from json: inout ResponseReader) throws(VikError) {
+        switch name {
+        case "op": op = try json.text()
+        case "time": time = try json.text()
+        case "token": token = try json.text()
+        case "expires": expires = try json.boolean()
+        case "touched": touched = try json.number() as UInt64
+        case "before": before = [try json.object()]
+        default: try entry.read(name, from: &json)
+        }
+    }
 
     func revision(key known: Data? = nil) throws(VikError) -> VikClient.Revision {
-        guard let key = known ?? key else { throw .unexpectedResponse() }
+        guard let key = known ?? entry.key, let version = entry.version, !op.isEmpty else {
+            throw .unexpectedResponse()
+        }
         // A put has no value in a response with keys only.
-        let putValue = value ?? Data()
-        let hasLifetime = expires == true || lease != nil
+        let value: VikBytes? = op == "delete" ? nil : (entry.value ?? Data()).vikBytes
         return VikClient.Revision(
-            key: key.vikBytes, value: op == "delete" ? nil : putValue.vikBytes, version: version, author: token,
-            expires: hasLifetime, timestamp: time, hasLease: lease != nil, index: touched ?? version)
+            key: key.vikBytes, value: value, version: version, author: token, expires: expires || entry.lease != nil,
+            timestamp: time, hasLease: entry.lease != nil, index: touched ?? version)
     }
 }

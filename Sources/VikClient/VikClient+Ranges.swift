@@ -124,7 +124,7 @@ extension VikClient {
                     guard let path else { return nil }
                     let namesState = readsHistory || path.contains("&pin=") || path.contains("&pages=")
                     let request = namesState ? .history(path) : APIRequest(.get, path)
-                    let page = try RangeResponse.parse(await client.sendWithinPageLimit(request))
+                    let page = try RangeResponse(parsing: await client.sendWithinPageLimit(request))
                     self.path = showsLatestPages ? page.nextPath.map(Self.withLatestPages) : page.nextPath
                     return page
                 }

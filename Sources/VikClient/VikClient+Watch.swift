@@ -65,12 +65,12 @@ extension VikClient {
                 case (_, "lease"): .leaseEnded
                 default: .delete
                 }
-            key = change.key.vikBytes
-            value = change.value?.vikBytes
+            key = (change.entry.key ?? Data()).vikBytes
+            value = change.entry.value?.vikBytes
             self.version = version
-            history = History(created: change.created, writes: change.writes)
-            expiresIn = change.expiresIn.map { .seconds($0) }
-            lease = change.lease.map(Lease.init)
+            history = History(created: change.entry.created, writes: change.entry.writes)
+            expiresIn = change.entry.expiresIn.map { .seconds($0) }
+            lease = change.entry.lease.map(Lease.init)
         }
     }
 
@@ -170,14 +170,10 @@ extension VikClient {
             private func event(_ line: WatchLine.Content, at position: Position?) throws(VikError) -> Event? {
                 switch (line.type, position) {
                 case ("reset", _): return .reset
-                case ("item", _):
-                    let body = EntryBody(
-                        key: line.key, value: line.value, version: line.version, expiresIn: line.expiresIn,
-                        lease: line.lease, created: line.created, writes: line.writes)
-                    return .item(try body.entry(hasValue: source.watch.hasValues))
+                case ("item", _): return .item(try line.entry.entry(hasValue: source.watch.hasValues))
                 case ("synced", let position?): return .synced(position)
                 case ("change", let position?):
-                    return .changes((line.changes ?? []).map { Change($0, version: position.version) }, position)
+                    return .changes(line.changes.map { Change($0, version: position.version) }, position)
                 case ("created", let position?): return source.wantsState ? nil : .progress(position)
                 case ("progress", let position?): return .progress(position)
                 // Later releases may add types.

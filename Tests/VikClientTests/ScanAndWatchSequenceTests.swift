@@ -131,4 +131,26 @@ import VikTestSupport
         let time = Date(timeIntervalSince1970: 1_800_000_001 + fraction)
         #expect(VikClient.Point.time(time).parameter == "2027-01-15T" + text)
     }
+
+    @Test func fieldsThatALaterReleaseAddsAreSkipped() async throws {
+        let added = #""new":{"a":[1,{"b":"]}\""}],"c":null},"ratio":-1.5e3"#
+        let page = #"{ \#(added), "items": [ {\#(added),"version":7,"lease":null,"key":"YQ==","value":"\/w=="} ] }"#
+        let node = try PlayedNode { _, _ in .text(.ok, page) }
+        var entries: [VikClient.Entry] = []
+        for try await entry in VikClient.patient([node.url]).scan() { entries.append(entry) }
+        #expect(entries.map(\.key) == ["a"] && entries.map(\.value) == [VikBytes([0xFF])] && entries[0].version == 7)
+    }
+
+    @Test(arguments: [
+        "", "[]", "{}", #"{"items":[{"key":"YQ==","op":"put","version":1}"#, #"{"items":[],"new":[[1]"#,
+        #"{"items":[{"key":"Y","op":"put","version":1}]}"#, #"{"items":[{"key":"YQ==","op":"put","version":-1}]}"#,
+        #"{"items":[]} {}"#, #"{"items":["# + String(repeating: #"{"before":"#, count: 200),
+    ])
+    func malformedPageIsAnError(page: String) async throws {
+        let node = try PlayedNode { _, _ in .text(.ok, page) }
+        let error = await #expect(throws: VikError.self) {
+            for try await _ in VikClient.patient([node.url]).history(of: "a") {}
+        }
+        #expect(error?.code == .unexpectedResponse)
+    }
 }

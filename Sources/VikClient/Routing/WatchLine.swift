@@ -1,37 +1,40 @@
 import NIOCore
 
-#if canImport(FoundationEssentials)
-    import FoundationEssentials
-#else
-    import Foundation
-#endif
-
 /// One line of `GET /kv/watch`.
 struct WatchLine: Sendable {
-    struct Content: Decodable, Sendable {
-        struct Change: Decodable, Sendable {
-            let op: String
-            let key: Data
-            let value: Data?
-            let reason: String?
-            let created: UInt64?
-            let writes: UInt64?
-            let expiresIn: UInt64?
-            let lease: UInt64?
+    struct Content: ResponseObject, Sendable {
+        struct Change: ResponseObject, Sendable {
+            var op: String = ""
+            var reason: String?
+            var entry = EntryBody()
+
+            mutating func read(_ name: String, from json: inout ResponseReader) throws(VikError) {
+                switch name {
+                case "op": op = try json.text()
+                case "reason": reason = try json.text()
+                default: try entry.read(name, from: &json)
+                }
+            }
         }
 
-        let type: String
-        let id: UInt64?
-        let changes: [Change]?
-        let key: Data?
-        let value: Data?
-        let version: UInt64?
-        let created: UInt64?
-        let writes: UInt64?
-        let expiresIn: UInt64?
-        let lease: UInt64?
-        let cluster: String?
-        let retryMs: UInt64?
+        var type: String = ""
+        var id: UInt64?
+        var changes: [Change] = []
+        var cluster: String?
+        var retryMs: UInt64?
+        /// An item of the initial state.
+        var entry = EntryBody()
+
+        mutating func read(_ name: String, from json: inout ResponseReader) throws(VikError) {
+            switch name {
+            case "type": type = try json.text()
+            case "id": id = try json.number() as UInt64
+            case "changes": changes = try json.objects()
+            case "cluster": cluster = try json.text()
+            case "retry_ms": retryMs = try json.number() as UInt64
+            default: try entry.read(name, from: &json)
+            }
+        }
     }
 
     /// As received, including the newline.
@@ -39,8 +42,10 @@ struct WatchLine: Sendable {
     let content: Content
 
     init(_ text: ByteBuffer) throws(VikError) {
-        guard let content: Content = text.decoded() else { throw .unexpectedResponse() }
         self.text = text
-        self.content = content
+        content = try Content(parsing: text)
+        guard !content.type.isEmpty, content.changes.allSatisfy({ !$0.op.isEmpty && $0.entry.key != nil }) else {
+            throw .unexpectedResponse()
+        }
     }
 }

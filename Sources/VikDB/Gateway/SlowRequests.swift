@@ -2,6 +2,7 @@ import Logging
 import NIOCore
 import VikPlatform
 import VikService
+import VikWire
 
 /// The data that `-slow-request` tracks for a request in progress.
 struct RequestTimer {
@@ -21,7 +22,7 @@ struct RequestTimer {
     private static func isWellFormed(_ traceparent: String) -> Bool {
         let lengths = traceparent.split(separator: "-", omittingEmptySubsequences: false).map(\.utf8.count)
         guard lengths == [2, 32, 16, 2] else { return false }
-        return traceparent.utf8.allSatisfy { $0 == UInt8(ascii: "-") || PercentDecoding.hexValue($0) != nil }
+        return traceparent.utf8.allSatisfy { $0 == UInt8(ascii: "-") || Hex.value(of: $0) != nil }
     }
 }
 

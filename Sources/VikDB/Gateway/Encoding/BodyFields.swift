@@ -1,3 +1,5 @@
+import VikWire
+
 /// Finds the named values in a body that is JSON, a form or a multipart form.
 ///
 /// It is lenient, because it looks for mistakes: curl labels JSON as a form, and a shell may have eaten the quotes.

@@ -1,17 +1,9 @@
-import Glibc
+import VikWire
 
 /// Comparing bytes with names known at build time, without creating Strings.
 extension Span<UInt8> {
     func isEqual(to name: StaticString) -> Bool {
         count == name.utf8CodeUnitCount && hasPrefix(name)
-    }
-
-    package func hasPrefix(_ prefix: StaticString) -> Bool {
-        guard count >= prefix.utf8CodeUnitCount else { return false }
-        return prefix.withUTF8Buffer { prefix in
-            for offset in 0..<prefix.count where self[offset] != prefix[offset] { return false }
-            return true
-        }
     }
 
     func hasPrefix(_ prefix: [UInt8]) -> Bool {
@@ -53,23 +45,5 @@ extension Span<UInt8> {
 
     private static func isSpace(_ byte: UInt8) -> Bool {
         byte == UInt8(ascii: " ") || byte == UInt8(ascii: "\t")
-    }
-
-    /// The offset of the first `byte` at or after `start`.
-    package func firstOffset(of byte: UInt8, from start: Int = 0) -> Int? {
-        guard start < count else { return nil }
-        return extracting(start..<count).withUnsafeBytes { rest in
-            memchr(rest.baseAddress!, Int32(byte), rest.count).map {
-                start + (UnsafeRawPointer($0) - rest.baseAddress!)
-            }
-        }
-    }
-}
-
-extension String {
-    /// A copy of `bytes`, with replacement characters for invalid UTF-8.
-    @usableFromInline
-    package init(copying bytes: Span<UInt8>) {
-        self = bytes.withUnsafeBufferPointer { String(decoding: $0, as: UTF8.self) }
     }
 }

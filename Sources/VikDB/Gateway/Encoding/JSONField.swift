@@ -1,3 +1,5 @@
+import VikWire
+
 /// An enum of the fields of a JSON object, whose raw values are their names. It has at most 32 cases.
 @usableFromInline
 package protocol JSONField: CaseIterable, Equatable, RawRepresentable<String> where AllCases == [Self] {}

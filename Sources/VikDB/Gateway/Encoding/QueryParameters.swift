@@ -114,8 +114,8 @@ enum PercentDecoding {
         var offset = 0
         while offset < text.count {
             if text[offset] == UInt8(ascii: "%") {
-                guard offset + 2 < text.count, let high = hexValue(text[offset + 1]),
-                    let low = hexValue(text[offset + 2])
+                guard offset + 2 < text.count, let high = Hex.value(of: text[offset + 1]),
+                    let low = Hex.value(of: text[offset + 2])
                 else { return nil }
                 bytes.append(high << 4 | low)
                 offset += 3
@@ -125,15 +125,6 @@ enum PercentDecoding {
             }
         }
         return bytes
-    }
-
-    static func hexValue(_ digit: UInt8) -> UInt8? {
-        switch digit {
-        case UInt8(ascii: "0")...UInt8(ascii: "9"): digit - UInt8(ascii: "0")
-        case UInt8(ascii: "a")...UInt8(ascii: "f"): digit - UInt8(ascii: "a") + 10
-        case UInt8(ascii: "A")...UInt8(ascii: "F"): digit - UInt8(ascii: "A") + 10
-        default: nil
-        }
     }
 }
 

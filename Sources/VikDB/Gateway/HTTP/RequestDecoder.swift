@@ -1,5 +1,6 @@
 import NIOCore
 import NIOHTTP1
+import VikWire
 
 /// Decodes a client's bytes into request parts with NIO's parser. Bound to its event loop.
 ///

@@ -1,3 +1,5 @@
+import VikWire
+
 /// The request headers that VikDB uses, parsed in one pass.
 package struct RequestFields: Equatable {
     /// In bytes. Nil: the body is chunked, or there is none.

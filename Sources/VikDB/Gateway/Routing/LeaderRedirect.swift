@@ -92,7 +92,7 @@ package struct LeaderRedirect: Sendable {
         if host.first == "[" {
             return host.last == "]" && host.utf8.count > 3
                 && host.dropFirst().dropLast().utf8.allSatisfy {
-                    PercentDecoding.hexValue($0) != nil || $0 == UInt8(ascii: ":") || $0 == UInt8(ascii: ".")
+                    Hex.value(of: $0) != nil || $0 == UInt8(ascii: ":") || $0 == UInt8(ascii: ".")
                 }
         }
         return !host.isEmpty

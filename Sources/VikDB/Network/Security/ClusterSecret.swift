@@ -97,7 +97,7 @@ extension ClusterSecret {
 
     /// Text that is valid as both hex and Base64 is read as hex.
     private static func decoded(_ text: ArraySlice<UInt8>) -> [UInt8]? {
-        text.allSatisfy { Character(UnicodeScalar($0)).isHexDigit } ? Hex.decode(text) : decoded(base64: text)
+        text.allSatisfy { Hex.value(of: $0) != nil } ? Hex.decode(text) : decoded(base64: text)
     }
 
     /// Accepts the standard or the URL-safe alphabet, with or without padding. Unlike ``Base64``, it ignores stray bits

@@ -3,6 +3,7 @@ import FoundationEssentials
 import VikClient
 import VikClientCommands
 import VikCommandLine
+import VikWire
 
 /// `vikdb import`: loads keys and values into a running cluster.
 struct ImportCommand: RemoteCommand {

@@ -280,7 +280,7 @@ struct PinHandle: Equatable {
     /// - Throws: a 400 if the value cannot have come from a `next_path`.
     init(parameter value: [UInt8]) throws(HTTPFailure) {
         let parts = String(decoding: value, as: UTF8.self).split(separator: "-", omittingEmptySubsequences: false)
-        let isPlain = value.allSatisfy { $0 == UInt8(ascii: "-") || PercentDecoding.hexValue($0) != nil }
+        let isPlain = value.allSatisfy { $0 == UInt8(ascii: "-") || Hex.value(of: $0) != nil }
         guard isPlain, parts.count == 2, let member = UInt64(parts[0], radix: 16), let id = UInt64(parts[1], radix: 16)
         else {
             throw .malformed("parameter \"pin\" does not come from a next_path")

@@ -49,11 +49,8 @@ package enum Base64 {
     ) throws(Failure) {
         _ = try decodedCount(text)
         let digits = text.count - paddingCount(text)
-        if alphabet == .either, isURLSafe(text) {
-            try decode(text, digits, urlSafeValues.span, into: &output)
-        } else {
-            try decode(text, digits, standardValues.span, into: &output)
-        }
+        let table: [Int8] = alphabet == .either && isURLSafe(text) ? urlSafeValues : standardValues
+        try table.withSpan { values throws(Failure) in try decode(text, digits, values, into: &output) }
     }
 
     /// Decodes a text that may be wrapped over several lines.
@@ -62,7 +59,7 @@ package enum Base64 {
             return try decodeLine(text, alphabet)
         } catch {
             guard let line = unwrapped(text) else { throw error }
-            return try decodeLine(line.span, alphabet)
+            return try line.withSpan { line throws(Failure) in try decodeLine(line, alphabet) }
         }
     }
 
@@ -171,12 +168,12 @@ package enum Base64 {
 
     /// Appends the standard, padded encoding of `bytes`.
     package static func encode(_ bytes: Span<UInt8>, into buffer: inout ByteBuffer) {
-        encode(bytes, standardPairs.span, isPadded: true, into: &buffer)
+        standardPairs.withSpan { encode(bytes, $0, isPadded: true, into: &buffer) }
     }
 
     /// Appends the URL-safe, unpadded encoding of `bytes`, which needs no percent-encoding anywhere in a target.
     package static func encodeForURL(_ bytes: Span<UInt8>, into buffer: inout ByteBuffer) {
-        encode(bytes, urlSafePairs.span, isPadded: false, into: &buffer)
+        urlSafePairs.withSpan { encode(bytes, $0, isPadded: false, into: &buffer) }
     }
 
     private static func encode(

@@ -1,7 +1,5 @@
-import VikWire
-
 /// The fields and elements that lead to a position in a JSON text. It is computed only for an error, by reading the
-/// text again, so that ``JSONReader`` need not track it.
+/// text again, so that ``JSONParser`` need not track it.
 struct JSONPath {
     private enum Step {
         /// Nil before the field's name.

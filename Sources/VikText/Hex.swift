@@ -7,6 +7,16 @@ package enum Hex {
         value + (value < 10 ? UInt8(ascii: "0") : UInt8(ascii: "a") - 10)
     }
 
+    @inlinable
+    package static func value(of digit: UInt8) -> UInt8? {
+        switch digit {
+        case UInt8(ascii: "0")...UInt8(ascii: "9"): digit - UInt8(ascii: "0")
+        case UInt8(ascii: "a")...UInt8(ascii: "f"): digit - UInt8(ascii: "a") + 10
+        case UInt8(ascii: "A")...UInt8(ascii: "F"): digit - UInt8(ascii: "A") + 10
+        default: nil
+        }
+    }
+
     /// Inlinable, because `-output hex` calls it for every value from another module.
     @inlinable
     package static func encode(_ bytes: some Collection<UInt8>) -> String {
@@ -21,9 +31,9 @@ package enum Hex {
 
     /// Nil unless the text consists of pairs of digits.
     package static func decode(_ text: some Collection<UInt8>) -> [UInt8]? {
-        let digits: [Int] = text.compactMap { Character(UnicodeScalar($0)).hexDigitValue }
+        let digits: [UInt8] = text.compactMap(value)
         guard digits.count == text.count, digits.count.isMultiple(of: 2) else { return nil }
-        return stride(from: 0, to: digits.count, by: 2).map { UInt8(digits[$0] * 16 + digits[$0 + 1]) }
+        return stride(from: 0, to: digits.count, by: 2).map { digits[$0] << 4 | digits[$0 + 1] }
     }
 
     /// Writes each byte as `%XX`, unless it is plain.

@@ -1,0 +1,127 @@
+import NIOCore
+import VikText
+
+#if canImport(FoundationEssentials)
+    import FoundationEssentials
+#else
+    import Foundation
+#endif
+
+/// An object of a response that carries bulk data, for which `JSONDecoder` would take most of the time.
+protocol ResponseObject {
+    init()
+
+    /// Reads the value of a field, or skips it, since later releases may add fields.
+    mutating func read(_ name: String, from json: inout ResponseReader) throws(VikError)
+}
+
+extension ResponseObject {
+    init(parsing body: ByteBuffer) throws(VikError) {
+        self = try body.withUnsafeReadableBytes { bytes in
+            Result { () throws(VikError) in try ResponseReader.read(bytes.assumingMemoryBound(to: UInt8.self)) }
+        }.get()
+    }
+}
+
+/// Reads the values of one JSON text.
+struct ResponseReader {
+    private struct Malformed: JSONFailure {
+        static func malformed(_ message: String) -> Malformed { Malformed() }
+    }
+
+    /// No response of a node comes near it, and it bounds the recursion.
+    private static let maxDepth: Int = 8
+
+    private let bytes: UnsafeBufferPointer<UInt8>
+    private var parser = JSONParser<Malformed>()
+    private var depth: Int = 0
+
+    fileprivate static func read<Object: ResponseObject>(_ bytes: UnsafeBufferPointer<UInt8>) throws(VikError) -> Object
+    {
+        var json = ResponseReader(bytes: bytes)
+        let object: Object = try json.object()
+        try json.parse { parser, bytes throws(Malformed) in try parser.end(bytes) }
+        return object
+    }
+
+    private mutating func parse<Value>(
+        _ step: (inout JSONParser<Malformed>, Span<UInt8>) throws(Malformed) -> Value
+    ) throws(VikError) -> Value {
+        let bytes: UnsafeBufferPointer<UInt8> = bytes
+        do {
+            return try step(&parser, bytes.span)
+        } catch {
+            throw .unexpectedResponse()
+        }
+    }
+
+    /// A field that is null counts as left out.
+    mutating func object<Object: ResponseObject>() throws(VikError) -> Object {
+        guard depth < Self.maxDepth else { throw .unexpectedResponse() }
+        depth += 1
+        defer { depth -= 1 }
+        var object = Object()
+        var isFirst: Bool = true
+        while let (name, isNull) = try nextField(isFirst: isFirst) {
+            if !isNull { try object.read(name, from: &self) }
+            isFirst = false
+        }
+        return object
+    }
+
+    private mutating func nextField(isFirst: Bool) throws(VikError) -> (name: String, isNull: Bool)? {
+        try parse { parser, bytes throws(Malformed) in
+            let closing = UInt8(ascii: "}")
+            if isFirst { try parser.beginObject(bytes) }
+            if !isFirst || parser.peek(bytes) == closing, try parser.endsList(closing, in: bytes) { return nil }
+            let name: String = try parser.readText(bytes)
+            try parser.expect(UInt8(ascii: ":"), in: bytes)
+            return (name, parser.skipNull(bytes))
+        }
+    }
+
+    mutating func array<Element>(_ element: (inout Self) throws(VikError) -> Element) throws(VikError) -> [Element] {
+        try parse { parser, bytes throws(Malformed) in try parser.beginArray(bytes) }
+        var elements: [Element] = []
+        while try hasElement(after: elements.count) { elements.append(try element(&self)) }
+        return elements
+    }
+
+    private mutating func hasElement(after count: Int) throws(VikError) -> Bool {
+        try parse { parser, bytes throws(Malformed) in try parser.nextElement(after: count, in: bytes) }
+    }
+
+    mutating func objects<Object: ResponseObject>() throws(VikError) -> [Object] {
+        try array { json throws(VikError) in try json.object() }
+    }
+
+    mutating func text() throws(VikError) -> String {
+        try parse { parser, bytes throws(Malformed) in try parser.readText(bytes) }
+    }
+
+    mutating func base64() throws(VikError) -> Data {
+        try parse { parser, bytes throws(Malformed) in
+            try parser.withText(of: try parser.readString(bytes), in: bytes) { text throws(Malformed) in
+                guard let decoded = try? Base64.decode(text, .standard) else { throw Malformed() }
+                return Data(decoded)
+            }
+        }
+    }
+
+    mutating func number<Number: BinaryInteger>() throws(VikError) -> Number {
+        try parse { parser, bytes throws(Malformed) in
+            guard case .number(let whole) = try parser.readScalar(bytes), let number = Number(exactly: whole) else {
+                throw Malformed()
+            }
+            return number
+        }
+    }
+
+    mutating func boolean() throws(VikError) -> Bool {
+        try parse { parser, bytes throws(Malformed) in try parser.readBoolean(bytes) }
+    }
+
+    mutating func skip() throws(VikError) {
+        try parse { parser, bytes throws(Malformed) in try parser.skipValue(bytes) }
+    }
+}

@@ -78,7 +78,7 @@ extension NodeShell {
     }
 
     /// Whether a released write has somewhere to go.
-    private var hasLeader: Bool { core.isLeader || leaderHello != nil }
+    var hasLeader: Bool { core.isLeader || leaderHello != nil }
 
     /// Takes the waiting writes that the window and the pace allow.
     ///

@@ -511,7 +511,7 @@ package final class NodeShell {
 
     /// Logs elections, and forgets earlier rejections by peers once this node follows a new leader.
     private func noteLeader() {
-        let isLeaderNamed = leaderHello != nil
+        let isLeaderNamed: Bool = hasLeader
         if status.isNewLeader(core.leader, isKnown: isLeaderNamed) { discovery.noteNewLeader() }
         guard elections?.isDue(term: core.term, leader: core.leader, now: now) == true else { return }
         let state = ElectionLog.State(

@@ -65,9 +65,9 @@ struct Membership {
     }
 
     /// The counting configuration and its successors, limited to those that are durable on this node.
-    func durable(commit: LogIndex, stable: LogIndex) -> some Collection<IndexedConfiguration> {
+    func durable(commit: LogIndex, stable: LogIndex) -> ArraySlice<IndexedConfiguration> {
         let counting = newest(through: min(commit, stable))?.index ?? configurations.first?.index ?? 0
-        return configurations.filter { $0.index >= counting && $0.index <= stable }
+        return configurations.drop { $0.index < counting }.prefix { $0.index <= stable }
     }
 
     /// The newest configuration at or before `index`.

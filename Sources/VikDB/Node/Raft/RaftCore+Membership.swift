@@ -54,7 +54,10 @@ extension RaftCore {
     package var mayVote: Bool {
         let durable = membership.durable(commit: commit, stable: log.stable)
         guard !durable.isEmpty else { return log.lastIndex == 0 && membership.bootstrap != nil }
-        return durable.compactMap { $0.configuration.member(id) }.last?.store == store
+        for indexed in durable.reversed() {
+            if let own = indexed.configuration.member(id) { return own.store == store }
+        }
+        return false
     }
 
     /// Whether this node may stand for election (invariant 30): it may vote, the counting configuration names its

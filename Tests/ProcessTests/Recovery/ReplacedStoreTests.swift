@@ -69,14 +69,14 @@ extension ProcessTests {
             return (good, bad)
         }
 
-        private static func waitUntilRejected(_ node: NodeProcess) throws {
+        private static func waitUntilRejected(_ node: NodeProcess, or otherCause: String? = nil) throws {
             _ = try poll(
                 for: "\(node.nodeName) refused: \(node.readiness()?.text ?? "no answer"); its log:\n\(node.log)"
             ) {
                 try node.requireRunning()
                 let readiness = node.readiness()
-                return readiness?.status == 503 && readiness!.text.contains("other directories are on record")
-                    ? true : nil
+                let causes = ["other directories are on record", otherCause].compactMap(\.self)
+                return readiness?.status == 503 && causes.contains(where: readiness!.text.contains) ? true : nil
             }
         }
 
@@ -160,7 +160,8 @@ extension ProcessTests {
             let term = try Self.term(of: leader)
 
             try former.start()
-            try Self.waitUntilRejected(former)
+            // It may learn of its member's new address before anybody looks at its store.
+            try Self.waitUntilRejected(former, or: "this node has moved")
             let load = try Self.writes(at: leader, for: Self.secondsToDisrupt)
             #expect(load.bad.isEmpty && load.good > 0, "\(load.bad.count) failed: \(load.bad.first ?? "")")
             #expect(try Self.term(of: leader) == term)

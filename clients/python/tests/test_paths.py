@@ -86,7 +86,6 @@ class Balancer:
                 threading.Thread(target=self._serve, args=arguments, daemon=True).start()
 
     def _serve(self, connection, generation):
-        body = b'{"success":true,"version":1}'
         with connection, contextlib.suppress(OSError):
             while connection.recv(4096):
                 if generation != self._generation:
@@ -94,7 +93,7 @@ class Balancer:
                     continue
                 if generation == 0:
                     self._barrier.wait(PATIENCE)
-                connection.sendall(b"HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n%s" % (len(body), body))
+                connection.sendall(b'HTTP/1.1 200 OK\r\nETag: "1"\r\nVik-Index: 1\r\nContent-Length: 0\r\n\r\n')
 
 
 @pytest.mark.real_time

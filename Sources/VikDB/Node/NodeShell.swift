@@ -24,7 +24,7 @@ package final class NodeShell {
     let clock: () -> MonotonicInstant
 
     package internal(set) var core: RaftCore { didSet { knownStanding = nil } }
-    /// Caches ``standing``, which every request needs, because computing it copies the core.
+    /// Caches ``standing``, which every request needs.
     private var knownStanding: RaftCore.Standing?
     var now: NodeInstant = .start
     /// The tick of the last input other than a tick or a heartbeat.

@@ -114,8 +114,9 @@ extension RaftCore {
         package let level: Level?
     }
 
+    /// Mutating, although it changes nothing, or the shell would copy the whole core for the call.
     package var standing: Standing {
-        Standing(isRemoved: isRemoved, mayServeReads: mayServeReads, level: configuration?.level)
+        mutating get { Standing(isRemoved: isRemoved, mayServeReads: mayServeReads, level: configuration?.level) }
     }
 
     /// Called once every founder has reported an empty store. This node may now vote, and bootstraps the cluster if it

@@ -116,8 +116,9 @@ extension ProcessTests {
             #expect(again.allSatisfy { (0...32).contains($0) }, "\(again)")
             // A chunk is at most 256 KiB plus its last record. Also allow for heartbeats.
             let mostAgain = cuts * 32 * (257 << 10)
-            #expect(sent >= compressed && sent < compressed + mostAgain + (1 << 20))
-            #expect(try leader.metric("vikdb_snapshots_sent_total") == 1)
+            // The leader counts a snapshot only if the report of its end arrives, which it need not.
+            #expect(sent >= compressed && sent < filling.writtenBytes + mostAgain)
+            #expect(try behindProxy.metric("vikdb_snapshots_installed_total") == 1)
             try cluster.expectEqual(filling.contents)
         }
 

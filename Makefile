@@ -7,7 +7,7 @@ export VIKDB_PINNED = 1
 unexport CDPATH
 
 .PHONY: help build run bench clean test suite format lint docs coverage simulation-check soak fuzz sanitize \
-	instruction-check api-check etcd-check archive-check monitoring-check ui-check compat-check \
+	instruction-check measure api-check etcd-check archive-check monitoring-check ui-check compat-check \
 	released-client-check upgrade-check dist deb wheel artifacts image install-check deb-check container-check \
 	fresh-system-check release-check
 
@@ -37,7 +37,7 @@ bench: build
 clean:
 	rm -rf .build .build-coverage .build-thread .build-address .build-docs .build-api .build-upgrade \
 		.build-python .build-python-client .build-etcd .build-archive .build-dist .build-wheel .build-containers \
-		.build-java .build-fuzz .build-release dist vikdb vikbench
+		.build-java .build-measure .build-fuzz .build-release dist vikdb vikbench
 
 ### Change the code
 
@@ -102,6 +102,12 @@ sanitize:
 instruction-check: build
 	@scripts/prerequisites.sh instruction-check
 	scripts/measure/instructions.py --check
+
+## Measures every interface beside etcd. ONLY=regex chooses rows, and FLAGS=--help lists more.
+measure: build
+	@scripts/prerequisites.sh measure
+	@PATH=/usr/bin:$$PATH scripts/build/python-tools.sh .build-measure h11==0.16.0
+	@.build-measure/bin/python -B scripts/measure/measure.py --only '$(ONLY)' $(FLAGS)
 
 ### Check VikDB with other programs
 

@@ -130,6 +130,12 @@ case $task in
         has_program debootstrap || packages+=(debootstrap)
         require_programs pkill python3
         ;;
+    measure)
+        command -v etcd >/dev/null || packages+=(etcd-server)
+        command -v etcdctl >/dev/null || packages+=(etcd-client)
+        command -v wrk >/dev/null || packages+=(wrk)
+        /usr/bin/python3 -c 'import ensurepip, etcd3' 2>/dev/null || packages+=(python3-venv python3-etcd3)
+        ;;
     instruction-check) command -v valgrind >/dev/null || packages+=(valgrind) ;;
     monitoring-check) command -v promtool >/dev/null || packages+=(prometheus) ;;
 esac

@@ -12,6 +12,7 @@ import glob
 import os
 import statistics
 import subprocess
+import sys
 import tempfile
 import threading
 import time
@@ -20,9 +21,10 @@ from concurrent.futures import ThreadPoolExecutor
 import rounds
 from cluster import ROOT, Cluster, end_at_signals, settle
 from etcd import etcd_cluster
-from peers import GOPATH, output_of, say
 from table import print_results
 
+# Where Debian's packages put Go sources.
+GOPATH = "/usr/share/gocode"
 RATE = 500
 # By the size of a value. The longer run has three flushes.
 SECONDS = {256: 30, 16_384: 45}
@@ -37,7 +39,8 @@ Sample = tuple[float, float]
 
 def send(options: argparse.Namespace, system: str, address: str, size: int) -> list[Sample]:
     command = [options.client, system, address, *map(str, (RATE, size, SECONDS[size]))]
-    return [(float(due), float(latency)) for due, latency in map(str.split, output_of(command).splitlines())]
+    lines = subprocess.check_output(command, text=True).splitlines()
+    return [(float(due), float(latency)) for due, latency in map(str.split, lines)]
 
 
 def write_tables(path: str, size: int, done: threading.Event) -> None:
@@ -79,7 +82,7 @@ def show_pauses(samples: list[Sample], directory: str) -> None:
     for _ in range(SHOWN_PAUSES):
         due, latency = max(samples, key=lambda sample: sample[1])
         near = sorted(name for name, birth in births.items() if -1 < birth - due < latency / 1000)
-        say(f"  {latency:5.0f} ms at {due - start:5.2f} s  {' '.join(near)}")
+        print(f"  {latency:5.0f} ms at {due - start:5.2f} s  {' '.join(near)}", file=sys.stderr)
         samples = [sample for sample in samples if abs(sample[0] - due) > 1]
 
 
@@ -108,8 +111,9 @@ def main() -> None:
     end_at_signals()
     with tempfile.TemporaryDirectory(prefix="vik-latency-", dir=options.dir) as options.scratch:
         options.client = f"{options.scratch}/steady-puts"
-        output_of(["go", "build", "-o", options.client, f"{ROOT}/scripts/measure/steady-puts.go"], GO111MODULE="off",
-                  GOPATH=GOPATH, GOCACHE=os.environ.get("GOCACHE", f"{options.scratch}/go-cache"))
+        subprocess.check_call(
+            ["go", "build", "-o", options.client, f"{ROOT}/scripts/measure/steady-puts.go"],
+            env={"GOCACHE": f"{options.scratch}/go-cache", **os.environ, "GO111MODULE": "off", "GOPATH": GOPATH})
         sizes = {f"{size} bytes": size for size in options.sizes}
         results = rounds.take_turns(
             options.runs, sizes, options.sides, lambda work, side: measure(options, side, sizes[work]), settle)

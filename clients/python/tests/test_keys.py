@@ -46,6 +46,20 @@ def test_a_key_is_never_taken_for_part_of_a_path(db, name):
     assert db.get(name).text == "x"
 
 
+def test_put_many_stores_all_keys_at_one_version(db, key):
+    version = db.put_many({key + "/a": "1", key + "/b": b"\xff"}, ttl=60)
+    entries = list(db.scan(key))
+    assert entries == [vikdb.Entry(key + "/a", b"1", version), vikdb.Entry(key + "/b", b"\xff", version)]
+    assert all(entry.expires_in for entry in entries)
+
+
+def test_put_many_stores_nothing_beyond_its_limit(db, key):
+    with pytest.raises(vikdb.Error) as raised:
+        db.put_many((f"{key}/{number}", "") for number in range(1001))
+    assert raised.value.outcome == "not_applied"
+    assert list(db.scan(key)) == []
+
+
 def test_empty_and_large_values_survive(db, key):
     for value in (b"", bytes(range(256)) * 4096):
         db.put(key, value)

@@ -104,6 +104,7 @@ class Client:
 
     get = _blocking(Operations.get)
     put = _blocking(Operations.put)
+    put_many = _blocking(Operations.put_many)
     update = _blocking(Operations.update)
     delete = _blocking(Operations.delete)
     delete_prefix = _blocking(Operations.delete_prefix)

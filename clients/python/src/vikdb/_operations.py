@@ -4,7 +4,7 @@ import contextlib
 import inspect
 import random
 import re
-from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable
+from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable, Mapping
 from dataclasses import replace
 from typing import Literal, cast
 
@@ -86,6 +86,27 @@ class Operations:
             body = encode({"value": arguments.to_base64(body)} | expiry)
         headers = arguments.precondition(if_version, if_exists)
         request = Request("PUT", path, body, headers, is_write=True, idempotency_key=idempotency_key)
+        return int((await self._send(request))["version"])
+
+    async def put_many(
+        self,
+        pairs: Mapping[str, Data] | Mapping[bytes, Data] | Iterable[tuple[Data, Data]],
+        *,
+        ttl: Duration | None = None,
+        idempotency_key: str | None = None,
+    ) -> int:
+        """Stores up to 1,000 keys atomically, and returns the version that they all get. The options are as in `put`.
+
+        It costs the nodes less than a transaction does.
+        """
+        keys, values = [], []
+        for key, value in pairs.items() if isinstance(pairs, Mapping) else pairs:
+            keys.append(arguments.to_base64(arguments.key_bytes(key)))
+            values.append(arguments.to_base64(arguments.to_bytes(value, "a value")))
+        if not keys:
+            raise ValueError("pairs must not be empty")
+        body = encode({"keys": keys, "values": values} | arguments.expiry(ttl))
+        request = Request("POST", "/kv/batch", body, is_write=True, idempotency_key=idempotency_key)
         return int((await self._send(request))["version"])
 
     async def update(self, key: Data, function: Callable[[Entry | None], Data | Awaitable[Data]]) -> Entry:

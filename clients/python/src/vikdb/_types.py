@@ -1,6 +1,6 @@
 """What reads return."""
 
-from base64 import b64decode
+from binascii import a2b_base64
 from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Literal
@@ -72,17 +72,17 @@ class Revision:
 
 
 def parse_key(text: str) -> str:
-    return key_text(b64decode(text))
+    return key_text(a2b_base64(text))
 
 
 def parse_entry(fields: Json, key: str | None = None, version: int | None = None, value: bytes | None = None) -> Entry:
     """Some responses leave out the key or the version, because the context implies it, or carry the value apart."""
     return Entry(
-        key=key or parse_key(fields["key"]),
-        value=b64decode(fields.get("value", "")) if value is None else value,
-        version=version or fields["version"],
-        lease=fields.get("lease"),
-        expires_in=fields.get("expires_in"),
+        key or parse_key(fields["key"]),
+        a2b_base64(fields.get("value", "")) if value is None else value,
+        version or fields["version"],
+        fields.get("lease"),
+        fields.get("expires_in"),
     )
 
 
@@ -90,7 +90,7 @@ def parse_revision(fields: Json) -> Revision:
     time = fields.get("time")
     return Revision(
         key=parse_key(fields["key"]),
-        value=b64decode(fields["value"]) if fields["op"] == "put" else None,
+        value=a2b_base64(fields["value"]) if fields["op"] == "put" else None,
         version=fields["version"],
         time=datetime.fromisoformat(time.replace("Z", "+00:00")) if time else None,
         author=fields.get("token"),

@@ -44,6 +44,14 @@ extension NodeShell {
         }
         checks.own.tick()
         stepCheck()
+        if awaitsOtherChecks, now.isMultiple(of: Self.requestedReportInterval) { exchangeCheckReports() }
+    }
+
+    private static let requestedReportInterval: NodeDuration = .milliseconds(50)
+
+    /// Whether an operator waits only for the other members' results.
+    private var awaitsOtherChecks: Bool {
+        checks.own.run?.isRequested == true && !checks.own.isRunning && checks.summary.result == .running
     }
 
     private func stepCheck() {

@@ -27,7 +27,7 @@ struct VerifyCommand: RemoteCommand {
     private static let name: String = "verify"
     private static let findingStatus: Int32 = 1
     /// A node logs each request that uses its root token, so long checks are polled less often.
-    private static let pollIntervals: ClosedRange<Duration> = .milliseconds(100) ... .seconds(2)
+    private static let pollIntervals: ClosedRange<Duration> = .milliseconds(20) ... .seconds(2)
 
     private struct Started: Decodable {
         let version: UInt64

@@ -73,7 +73,7 @@ package final class MergeCursor: Cursor {
             }
             heap[0] = last
         }
-        siftDown(0)
+        if heap.count > 1 { siftDown(0) }
         publish()
     }
 

@@ -3,10 +3,13 @@ import VikPlatform
 /// Walks a memtable, even while it is being written: it may or may not see versions that are added in the meantime.
 package final class MemtableCursor: Cursor {
     private let memtable: Memtable
+    /// Going through ``memtable`` would retain it at every step.
+    private let nodes: SkipListNodes
     @exclusivity(unchecked) private var node: UInt32 = 0
 
     package init(_ memtable: Memtable) {
         self.memtable = memtable
+        nodes = memtable.nodes
     }
 
     package override func seek(_ target: UnsafeRawBufferPointer) throws(StorageError) {
@@ -14,7 +17,7 @@ package final class MemtableCursor: Cursor {
     }
 
     package override func next() throws(StorageError) {
-        move(to: memtable.nodes.next(node, 0))
+        move(to: nodes.next(node, 0))
     }
 
     package override func seek(before target: UnsafeRawBufferPointer) throws(StorageError) {
@@ -33,9 +36,9 @@ package final class MemtableCursor: Cursor {
         self.node = node
         isValid = node != 0
         guard isValid else { return }
-        key = memtable.nodes.key(of: node)
-        value = memtable.nodes.value(of: node)
+        key = nodes.key(of: node)
+        value = nodes.value(of: node)
         // Neighbours in the list are far apart in memory.
-        memtable.nodes.prefetch(after: node)
+        nodes.prefetch(after: node)
     }
 }

@@ -23,7 +23,7 @@ public struct VikBytes: Hashable, Sendable, ExpressibleByStringInterpolation, Cu
     }
 
     /// Nil if the bytes are not valid UTF-8.
-    public var string: String? { String(validating: data, as: UTF8.self) }
+    public var string: String? { data.withUnsafeBytes { String(validating: $0, as: UTF8.self) } }
 
     /// The bytes as text, with invalid UTF-8 replaced by `�`.
     public var description: String { String(decoding: data, as: UTF8.self) }

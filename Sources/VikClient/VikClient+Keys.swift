@@ -1,4 +1,5 @@
 import NIOCore
+import VikText
 
 #if canImport(FoundationEssentials)
     import FoundationEssentials
@@ -91,7 +92,7 @@ extension VikClient {
     /// Reads a key; nil if it does not exist.
     public func get(_ key: some VikBytesConvertible, consistency: Consistency = .linearizable) async throws -> Entry? {
         do {
-            return try await send(.get(key, consistency), for: EntryBody.self).entry(key: key.vikBytes)
+            return try EntryBody(parsing: try await send(.get(key, consistency))).entry(key: key.vikBytes)
         } catch let error as VikError where error.code == .keyNotFound {
             return nil
         }
@@ -172,7 +173,23 @@ extension VikClient {
         if precondition: Precondition? = nil
     ) async throws -> UInt64 {
         let body = OperationBody(value: value.vikBytes.data).expiring(expiry)
-        return try await write(APIRequest(.put, Self.path(of: key), json: body), if: precondition)
+        return try await write(APIRequest(.put, Self.path(of: key), fields: body.write), if: precondition)
+    }
+
+    /// Stores up to 1,000 keys atomically, and returns the version that they all get. It costs the nodes less than a
+    /// transaction does.
+    ///
+    /// - Parameter ttl: the time after which the keys are deleted; nil to keep them.
+    @discardableResult
+    public func put<Key: VikBytesConvertible, Value: VikBytesConvertible>(
+        contentsOf pairs: some Collection<(key: Key, value: Value)>, expiresAfter ttl: Duration? = nil
+    ) async throws -> UInt64 {
+        let request = APIRequest(.post, "/kv/batch") { json in
+            json.array("keys", pairs) { json, pair in json.element(data: pair.key.vikBytes.data) }
+            json.array("values", pairs) { json, pair in json.element(data: pair.value.vikBytes.data) }
+            OperationBody().expiring(ttl.map(Expiry.after) ?? .never).write(to: &json)
+        }
+        return try await write(request, if: nil)
     }
 
     /// Replaces a key's value without overwriting anyone else's write. The key keeps its expiry.
@@ -263,7 +280,7 @@ struct EntryBody: Decodable {
 }
 
 /// The JSON of a put, or of an operation in a transaction.
-struct OperationBody: Encodable {
+struct OperationBody {
     var op: String?
     var key: Data?
     var value: Data?
@@ -286,5 +303,20 @@ struct OperationBody: Encodable {
         case .unchanged: body.keepTtl = true
         }
         return body
+    }
+
+    func write(to json: inout JSONWriter) {
+        json.field("op", ifPresent: op)
+        json.field("key", data: key)
+        json.field("value", data: value)
+        json.field("prefix", data: prefix)
+        if let ttl { json.field("ttl", decimal: "\(ttl)") }
+        json.field("lease", ifPresent: lease)
+        if let keepTtl { json.field("keep_ttl", keepTtl) }
+        json.field("start_key", data: startKey)
+        json.field("end_key", data: endKey)
+        json.field("by", ifPresent: by)
+        json.field("version", ifPresent: version)
+        if let anyVersion { json.field("any_version", anyVersion) }
     }
 }

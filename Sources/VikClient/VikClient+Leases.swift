@@ -27,7 +27,7 @@ extension VikClient {
         struct Grant: Decodable {
             let id: UInt64
         }
-        var request = APIRequest(.post, "/lease", json: OperationBody().expiring(.after(ttl)))
+        var request = APIRequest(.post, "/lease", fields: OperationBody().expiring(.after(ttl)).write)
         // A duplicate has no keys, and expires.
         request.mayRepeat = true
         return Lease(id: try await send(request, for: Grant.self).id)

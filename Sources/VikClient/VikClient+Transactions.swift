@@ -1,4 +1,5 @@
 import NIOCore
+import VikText
 
 #if canImport(FoundationEssentials)
     import FoundationEssentials
@@ -157,22 +158,25 @@ extension VikClient {
         var otherwise = Operations()
         try buildThen(&then)
         try buildElse(&otherwise)
-        let body = TransactionBody(if: conditions.map(\.body), then: then.list, else: otherwise.list)
-        var request = APIRequest(.post, "/kv/txn", json: body)
-        request.isWrite = (body.then + body.else).contains { $0.op != "get" }
+        var request = APIRequest(.post, "/kv/txn") { json in
+            json.objects("if", conditions) { json, condition in condition.body.write(to: &json) }
+            json.objects("then", then.list) { json, operation in operation.write(to: &json) }
+            json.objects("else", otherwise.list) { json, operation in operation.write(to: &json) }
+        }
+        request.isWrite = [then.list, otherwise.list].joined().contains { $0.op != "get" }
         request.mayRepeat = !request.isWrite
         request.idempotencyKey = request.isWrite ? idempotencyKey : nil
         let json = try await send(request)
-        guard let response: TransactionResponse = json.decoded() else {
+        guard let response = try? TransactionResponse(parsing: json), let succeeded = response.succeeded else {
             throw VikError.unexpectedResponse(toWrite: request.isWrite)
         }
-        let operations = response.succeeded ? body.then : body.else
+        let operations = succeeded ? then.list : otherwise.list
         guard let version = response.version ?? response.index, response.results.count == operations.count,
             let results = try? zip(operations, response.results).map(Self.result)
         else { throw VikError.unexpectedResponse(toWrite: request.isWrite) }
         return TransactionResult(
-            succeeded: response.succeeded, version: version, results: results,
-            numbers: response.results.compactMap(\.number), isReplayed: response.replayed == true,
+            succeeded: succeeded, version: version, results: results,
+            numbers: response.results.compactMap(\.number), isReplayed: response.isReplayed,
             json: json)
     }
 
@@ -183,38 +187,45 @@ extension VikClient {
     }
 }
 
-private enum Operand: Encodable {
+private enum Operand {
     case number(UInt64)
     case signed(Int64)
     case bytes(Data)
-
-    func encode(to encoder: any Encoder) throws {
-        var container = encoder.singleValueContainer()
-        switch self {
-        case .number(let number): try container.encode(number)
-        case .signed(let number): try container.encode(number)
-        case .bytes(let bytes): try container.encode(bytes)
-        }
-    }
 }
 
-private struct ConditionBody: Encodable {
+private struct ConditionBody {
     let key: Data
     let target: String
     let op: String
     let value: Operand
+
+    func write(to json: inout JSONWriter) {
+        json.field("key", data: key)
+        json.field("target", target)
+        json.field("op", op)
+        switch value {
+        case .number(let number): json.field("value", number)
+        case .signed(let number): json.field("value", number)
+        case .bytes(let bytes): json.field("value", data: bytes)
+        }
+    }
 }
 
-private struct TransactionBody: Encodable {
-    let `if`: [ConditionBody]
-    let then: [OperationBody]
-    let `else`: [OperationBody]
-}
+private struct TransactionResponse: ResponseObject {
+    var succeeded: Bool?
+    var version: UInt64?
+    var index: UInt64?
+    var results: [EntryBody] = []
+    var isReplayed: Bool = false
 
-private struct TransactionResponse: Decodable {
-    let succeeded: Bool
-    let version: UInt64?
-    let index: UInt64?
-    let results: [EntryBody]
-    let replayed: Bool?
+    mutating func read(_ name: String, from json: inout ResponseReader) throws(VikError) {
+        switch name {
+        case "succeeded": succeeded = try json.boolean()
+        case "version": version = try json.number() as UInt64
+        case "index": index = try json.number() as UInt64
+        case "results": results = try json.objects()
+        case "replayed": isReplayed = try json.boolean()
+        default: try json.skip()
+        }
+    }
 }

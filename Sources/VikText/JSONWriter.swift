@@ -1,6 +1,4 @@
 import NIOCore
-import VikPlatform
-import VikWire
 
 /// Appends compact JSON to a buffer, and places the commas, colons and quotes. It allocates nothing but that buffer.
 ///
@@ -12,6 +10,7 @@ import VikWire
 /// due. A document can therefore be written in parts, each by a new writer; see ``resume(afterValue:)``.
 ///
 /// Names are written as they are, so they must need no escapes.
+@usableFromInline
 package struct JSONWriter {
     /// The most bytes that a name adds to its own: a comma, two quotes and a colon.
     private static let namePunctuationBytes: Int = 4
@@ -45,9 +44,13 @@ package struct JSONWriter {
     // MARK: Objects and arrays
 
     /// - Parameter name: nil for a whole document, an element of an array, or the value after ``name(_:)``.
+    @usableFromInline
     package mutating func beginObject(_ name: StaticString? = nil) { begin(name, with: "{") }
+    @usableFromInline
     package mutating func endObject() { end(with: "}") }
+    @usableFromInline
     package mutating func beginArray(_ name: StaticString? = nil) { begin(name, with: "[") }
+    @usableFromInline
     package mutating func endArray() { end(with: "]") }
 
     package mutating func object(_ fields: (inout JSONWriter) -> Void) {
@@ -63,6 +66,7 @@ package struct JSONWriter {
     }
 
     /// Writes an array. `element` must write exactly one value for each item.
+    @inlinable
     package mutating func array<Item>(
         _ name: StaticString, _ items: some Sequence<Item>, _ element: (inout JSONWriter, Item) -> Void
     ) {
@@ -72,6 +76,7 @@ package struct JSONWriter {
     }
 
     /// Writes an array with one object for each item.
+    @inlinable
     package mutating func objects<Item>(
         _ name: StaticString, _ items: some Sequence<Item>, _ fields: (inout JSONWriter, Item) -> Void
     ) {
@@ -93,11 +98,15 @@ package struct JSONWriter {
     // MARK: Fields
 
     package mutating func field(_ name: StaticString, _ flag: Bool) { writeValue(name, flag ? "true" : "false") }
-    package mutating func field(_ name: StaticString, _ number: some BinaryInteger) { writeNumber(name, number) }
     package mutating func nullField(_ name: StaticString) { writeValue(name, "null") }
 
-    package mutating func field(_ name: StaticString, _ number: some WireInteger<UInt64>) {
-        writeNumber(name, number.rawValue)
+    @inlinable
+    package mutating func field(_ name: StaticString, _ number: some BinaryInteger) { writeNumber(name, number) }
+
+    /// Writes nothing if `number` is nil.
+    @inlinable
+    package mutating func field(_ name: StaticString, ifPresent number: (some BinaryInteger)?) {
+        if let number { writeNumber(name, number) }
     }
 
     /// Writes `null` if `text` is nil.
@@ -109,14 +118,15 @@ package struct JSONWriter {
     }
 
     /// Writes a number as a string, for readers that would round a number of 64 bits.
+    @inlinable
     package mutating func field(_ name: StaticString, quoted number: some BinaryInteger) {
         writeNumber(name, number, isQuoted: true)
     }
 
-    /// Writes a number of seconds, with up to three decimal places.
-    package mutating func field(_ name: StaticString, seconds duration: ClusterDuration) {
+    /// Writes a number that is already text, such as one with a fraction.
+    package mutating func field(_ name: StaticString, decimal text: String) {
         self.name(name)
-        bytes.writeString(duration.secondsText)
+        bytes.writeString(text)
         isAfterValue = true
     }
 
@@ -137,10 +147,6 @@ package struct JSONWriter {
         array(name, strings) { json, text in json.element(text) }
     }
 
-    package mutating func field(_ name: StaticString, numbers: [some WireInteger<UInt64>]) {
-        array(name, numbers) { json, number in json.element(number.rawValue) }
-    }
-
     /// Begins a field. Its value must follow, written like an element of an array.
     package mutating func name(_ name: StaticString) {
         write(name, valueBytes: 0) { _ in }
@@ -156,6 +162,7 @@ package struct JSONWriter {
 
     // MARK: Elements of arrays
 
+    @inlinable
     package mutating func element(_ number: some BinaryInteger) { writeNumber(nil, number) }
     package mutating func element(_ text: String) { writeString(nil, text) }
     package mutating func nullElement() { writeValue(nil, "null") }
@@ -182,8 +189,7 @@ package struct JSONWriter {
 
     /// Appends JSON that the caller has punctuated, and that ends after a value or inside a string. It saves the
     /// hottest responses one write for each constant field.
-    @inline(__always)
-    mutating func appendEncoded(_ json: StaticString) { end(with: json) }
+    package mutating func appendEncoded(_ json: StaticString) { end(with: json) }
 
     // MARK: Output
 
@@ -220,9 +226,13 @@ package struct JSONWriter {
         write(name, valueBytes: literal.utf8CodeUnitCount) { $0.write(literal) }
     }
 
-    private mutating func writeNumber(_ name: StaticString?, _ number: some BinaryInteger, isQuoted: Bool = false) {
-        let isNegative = number < 0
-        let magnitude = UInt64(number.magnitude)
+    @inlinable
+    mutating func writeNumber(_ name: StaticString?, _ number: some BinaryInteger, isQuoted: Bool = false) {
+        writeNumber(name, magnitude: UInt64(number.magnitude), isNegative: number < 0, isQuoted: isQuoted)
+    }
+
+    @usableFromInline
+    mutating func writeNumber(_ name: StaticString?, magnitude: UInt64, isNegative: Bool, isQuoted: Bool) {
         write(name, valueBytes: Self.maxNumberBytes) { text in
             if isQuoted { text.write("\"") }
             if isNegative { text.write("-") }
@@ -263,7 +273,8 @@ extension ByteBuffer {
             let needsCode = escapesDeceptiveCharacters ? scalar.isDeceptive : scalar < " "
             switch scalar {
             case "\"", "\\": writeMultipleIntegers(UInt8(ascii: "\\"), UInt8(ascii: scalar))
-            case _ where needsCode: writeString("\\u" + String(scalar.value, radix: 16, width: 4))
+            case _ where needsCode:
+                writeString("\\u" + Hex.encode([UInt8(scalar.value >> 8), UInt8(scalar.value & 0xFF)]))
             default: writeBytes(scalar.utf8)
             }
         }

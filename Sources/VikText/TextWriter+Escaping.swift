@@ -1,9 +1,9 @@
 extension TextWriter {
     /// What one control character becomes.
-    static let maxEscapeBytes: Int = 6
+    package static let maxEscapeBytes: Int = 6
 
     /// Writes UTF-8 as the contents of a JSON string.
-    mutating func write(escaping text: UnsafeRawBufferPointer) {
+    package mutating func write(escaping text: UnsafeRawBufferPointer) {
         var start = 0
         while start < text.count {
             let end = Self.nextEscape(in: text, from: start)

@@ -1,5 +1,6 @@
 import NIOCore
 import NIOHTTP1
+import VikText
 
 #if canImport(FoundationEssentials)
     import FoundationEssentials
@@ -50,6 +51,24 @@ package struct APIRequest: Sendable {
         encoder.keyEncodingStrategy = .convertToSnakeCase
         encoder.outputFormatting = .withoutEscapingSlashes
         self.init(method, path, body: ByteBuffer(bytes: try! encoder.encode(body)))
+    }
+
+    /// For keys and values, for which `JSONEncoder` would take most of the time.
+    init(_ method: Method, _ path: String, fields: (inout JSONWriter) -> Void) {
+        var json = JSONWriter()
+        json.object(fields)
+        self.init(method, path, body: json.bytes)
+    }
+}
+
+extension JSONWriter {
+    /// Writes nothing if `data` is nil.
+    package mutating func field(_ name: StaticString, data: Data?) {
+        data?.withUnsafeBytes { field(name, base64: $0.assumingMemoryBound(to: UInt8.self).span) }
+    }
+
+    mutating func element(data: Data) {
+        data.withUnsafeBytes { element(base64: $0.assumingMemoryBound(to: UInt8.self).span) }
     }
 }
 

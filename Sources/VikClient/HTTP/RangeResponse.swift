@@ -36,6 +36,9 @@ extension EntryBody: ResponseObject {
         case "writes": writes = try json.number() as UInt64
         case "expires_in": expiresIn = try json.number() as UInt64
         case "lease": lease = try json.number() as UInt64
+        case "number": number = try json.number() as Int64
+        case "deleted": deleted = try json.number() as Int
+        case "omitted": omitted = try json.boolean()
         default: try json.skip()
         }
     }

@@ -8,7 +8,7 @@ import VikText
 #endif
 
 /// An object of a response that carries bulk data, for which `JSONDecoder` would take most of the time.
-protocol ResponseObject {
+package protocol ResponseObject {
     init()
 
     /// Reads the value of a field, or skips it, since later releases may add fields.
@@ -16,7 +16,7 @@ protocol ResponseObject {
 }
 
 extension ResponseObject {
-    init(parsing body: ByteBuffer) throws(VikError) {
+    package init(parsing body: ByteBuffer) throws(VikError) {
         self = try body.withUnsafeReadableBytes { bytes in
             Result { () throws(VikError) in try ResponseReader.read(bytes.assumingMemoryBound(to: UInt8.self)) }
         }.get()
@@ -24,7 +24,7 @@ extension ResponseObject {
 }
 
 /// Reads the values of one JSON text.
-struct ResponseReader {
+package struct ResponseReader {
     private struct Malformed: JSONFailure {
         static func malformed(_ message: String) -> Malformed { Malformed() }
     }
@@ -56,7 +56,7 @@ struct ResponseReader {
     }
 
     /// A field that is null counts as left out.
-    mutating func object<Object: ResponseObject>() throws(VikError) -> Object {
+    package mutating func object<Object: ResponseObject>() throws(VikError) -> Object {
         guard depth < Self.maxDepth else { throw .unexpectedResponse() }
         depth += 1
         defer { depth -= 1 }
@@ -80,7 +80,9 @@ struct ResponseReader {
         }
     }
 
-    mutating func array<Element>(_ element: (inout Self) throws(VikError) -> Element) throws(VikError) -> [Element] {
+    package mutating func array<Element>(
+        _ element: (inout Self) throws(VikError) -> Element
+    ) throws(VikError) -> [Element] {
         try parse { parser, bytes throws(Malformed) in try parser.beginArray(bytes) }
         var elements: [Element] = []
         while try hasElement(after: elements.count) { elements.append(try element(&self)) }
@@ -95,7 +97,7 @@ struct ResponseReader {
         try array { json throws(VikError) in try json.object() }
     }
 
-    mutating func text() throws(VikError) -> String {
+    package mutating func text() throws(VikError) -> String {
         try parse { parser, bytes throws(Malformed) in try parser.readText(bytes) }
     }
 
@@ -108,11 +110,13 @@ struct ResponseReader {
         }
     }
 
-    mutating func number<Number: BinaryInteger>() throws(VikError) -> Number {
+    package mutating func number<Number: BinaryInteger>() throws(VikError) -> Number {
         try parse { parser, bytes throws(Malformed) in
-            guard case .number(let whole) = try parser.readScalar(bytes), let number = Number(exactly: whole) else {
-                throw Malformed()
-            }
+            let isNegative: Bool = parser.peek(bytes) == UInt8(ascii: "-")
+            if isNegative { try parser.expect(UInt8(ascii: "-"), in: bytes) }
+            guard case .number(let magnitude) = try parser.readScalar(bytes),
+                let number = isNegative ? Number(exactly: -Int128(magnitude)) : Number(exactly: magnitude)
+            else { throw Malformed() }
             return number
         }
     }
@@ -121,7 +125,7 @@ struct ResponseReader {
         try parse { parser, bytes throws(Malformed) in try parser.readBoolean(bytes) }
     }
 
-    mutating func skip() throws(VikError) {
+    package mutating func skip() throws(VikError) {
         try parse { parser, bytes throws(Malformed) in try parser.skipValue(bytes) }
     }
 }

@@ -1,5 +1,6 @@
 import NIOCore
 import Synchronization
+import VikText
 
 /// One holder's claim, which a ``ClaimConfirmer`` keeps up to date. Thread-safe.
 final class Claim<Subject: ClaimSubject>: Sendable, Hashable {
@@ -88,8 +89,9 @@ struct HeldKey: ClaimSubject {
     /// A single key needs no transaction, which a proxy may forbid.
     static func request(for keys: [HeldKey]) throws(VikError) -> APIRequest {
         guard keys.count > 1 else { return try .get(keys[0].key, .linearizable) }
-        var request = APIRequest(
-            .post, "/kv/txn", json: ["then": keys.map { OperationBody(op: "get", key: $0.key.data) }])
+        var request = APIRequest(.post, "/kv/txn") { json in
+            json.objects("then", keys) { json, held in OperationBody(op: "get", key: held.key.data).write(to: &json) }
+        }
         request.isWrite = false
         request.mayRepeat = true
         return request

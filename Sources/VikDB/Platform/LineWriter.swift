@@ -1,6 +1,7 @@
 import DequeModule
 import Glibc
 import NIOCore
+import VikWire
 
 /// Writes lines to a file descriptor on a thread of its own, so that callers never wait for the reader.
 ///
@@ -239,18 +240,5 @@ package enum LogText {
         let value = escaped(value)
         let isPlain = !value.isEmpty && value.utf8.allSatisfy { $0 > 0x20 && $0 != 0x22 && $0 != 0x3D }
         return isPlain ? value : "\"" + value.backslashEscaped + "\""
-    }
-}
-
-extension Unicode.Scalar {
-    /// Whether this character can be used to mislead a reader: it breaks a line, controls a terminal, or changes the
-    /// text direction.
-    package var isDeceptive: Bool {
-        switch value {
-        case 0...0x1F, 0x7F...0x9F: true
-        // Bidirectional control characters, and the line and paragraph separators.
-        case 0x061C, 0x200E, 0x200F, 0x2028...0x202E, 0x2066...0x2069: true
-        default: false
-        }
     }
 }

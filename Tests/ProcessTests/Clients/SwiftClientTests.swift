@@ -30,6 +30,18 @@ extension ProcessTests {
             }
         }
 
+        @Test func batchStoresAllKeysAtOneVersionOrNone() async throws {
+            try await withCluster { _, db in
+                let version = try await db.put(contentsOf: ["a": "1", "b": ""], expiresAfter: .seconds(600))
+                let tooMany = (0...1_000).map { (key: "c\($0)", value: "") }
+                await #expect(throws: VikError.self) { try await db.put(contentsOf: tooMany) }
+                let entries = try await db.scan().all()
+                #expect(entries.map(\.key) == ["a", "b"] && entries.map(\.value) == ["1", ""])
+                #expect(entries.allSatisfy { $0.version == version && $0.expiresIn != nil })
+                #expect(try await db.increment("low", by: .min) == .min)
+            }
+        }
+
         /// Keys consist of bytes that are special in URLs, JSON, Base64 or UTF-8.
         @Test func randomOperationsMatchADictionary() async throws {
             var random = Seeds.announced()

@@ -42,8 +42,8 @@ struct DiffCommand: RemoteCommand {
         if isEmpty, let hint = try await selection.hintAtFolder(db) { StandardError.warn("diff", hint) }
     }
 
-    private func jsonLine(of difference: VikClient.Difference) throws -> String {
-        try RevisionLine(difference.after, before: difference.before, hasValues: true).jsonLine()
+    private func jsonLine(of difference: VikClient.Difference) -> String {
+        difference.after.jsonLine(before: difference.before, hasValues: true)
     }
 
     /// The diff of one key. A key that does not exist is compared as an empty text.

@@ -79,7 +79,7 @@ struct ListHistoryCommand: RemoteCommand {
             var lines: [String] = []
             for revision in page.items.prefix(left) {
                 if selection.output == .json {
-                    lines.append(try RevisionLine(revision, hasValues: !isKeysOnly).jsonLine())
+                    lines.append(revision.jsonLine(hasValues: !isKeysOnly))
                 } else {
                     if revision.key != lastKey { lines.append(Terminal.bold(selection.text(of: revision.key))) }
                     lines.append(line(of: revision))

@@ -23,7 +23,7 @@ struct PlanWriter: Sendable {
         case unwritten(Batch)
     }
 
-    /// Each key takes a condition and an operation, of which a node of 0.7 allows 128 by default.
+    /// One changed key fails its whole transaction, which is then sent again in halves.
     private static let keysPerTransaction: Int = 64
     /// A node may be set to accept less. A transaction that it rejects as too large is divided.
     private static let bytesPerTransaction: Int = 512 << 10

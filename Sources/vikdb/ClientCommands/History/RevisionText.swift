@@ -1,10 +1,16 @@
 import FoundationEssentials
 import VikClient
 import VikPlatform
+import VikWire
 
 extension VikBytes {
     /// Nil for binary data, which is only summarized.
-    var printableText: String? { data.contains(0) ? nil : string }
+    var printableText: String? {
+        let hasZero: Bool = data.withUnsafeBytes {
+            $0.assumingMemoryBound(to: UInt8.self).span.firstOffset(of: 0) != nil
+        }
+        return hasZero ? nil : string
+    }
 
     var summary: String { "\(data.count) bytes of binary data" }
 }
@@ -22,40 +28,27 @@ extension VikClient.Revision {
     }
 }
 
-/// A revision in JSON output. Unlike in the HTTP API, `expires` also stands for a lease.
-struct RevisionLine: Encodable {
-    struct Earlier: Encodable {
-        let value: Data?
-        let version: UInt64
-        let time: String?
-        let token: String?
-        let expires: Bool?
-    }
-
-    let key: Data
-    let op: String
-    let value: Data?
-    let version: UInt64
-    let time: String?
-    let token: String?
-    let expires: Bool?
-    let touched: UInt64?
-    let before: Earlier?
-
-    init(_ revision: VikClient.Revision, before: VikClient.Revision? = nil, hasValues: Bool) {
-        key = revision.key.data
-        op = revision.value == nil ? "delete" : "put"
-        value = hasValues ? revision.value?.data : nil
-        version = revision.version
-        time = revision.timestamp
-        token = revision.author
-        expires = revision.expires ? true : nil
-        touched = revision.isTouch ? revision.index : nil
-        self.before = before.map { earlier in
-            Earlier(
-                value: hasValues ? earlier.value?.data : nil, version: earlier.version, time: earlier.timestamp,
-                token: earlier.author,
-                expires: earlier.expires ? true : nil)
+extension VikClient.Revision {
+    /// Unlike in the HTTP API, `expires` also stands for a lease.
+    func jsonLine(before: VikClient.Revision? = nil, hasValues: Bool) -> String {
+        JSONWriter.text { json in
+            if let before {
+                json.object("before") { json in
+                    if before.expires { json.field("expires", true) }
+                    json.field("time", ifPresent: before.timestamp)
+                    json.field("token", ifPresent: before.author)
+                    json.field("value", data: hasValues ? before.value?.data : nil)
+                    json.field("version", before.version)
+                }
+            }
+            if expires { json.field("expires", true) }
+            json.field("key", data: key.data)
+            json.field("op", value == nil ? "delete" : "put")
+            json.field("time", ifPresent: timestamp)
+            json.field("token", ifPresent: author)
+            json.field("touched", ifPresent: isTouch ? index : nil)
+            json.field("value", data: hasValues ? value?.data : nil)
+            json.field("version", version)
         }
     }
 }

@@ -82,8 +82,8 @@ struct UndoCommand: RemoteCommand {
         if let reverted { return try await revert(try await open(reverted, db), planner) }
 
         let clusterID = try await db.clusterID()
-        let readable = UndoDirectory.currentRecords().compactMap { try? UndoRecord($0, .reading) }
-        let records = readable.filter { $0.header.cluster == clusterID }
+        let paths: [String] = UndoDirectory.currentRecords().filter { UndoRecord.header(at: $0)?.cluster == clusterID }
+        let records: [UndoRecord] = paths.compactMap { try? UndoRecord($0, .reading) }
         for record in records where record.isInterrupted {
             StandardError.warn("undo", "an earlier undo is unfinished; see \(output.command("-resume", record))")
         }

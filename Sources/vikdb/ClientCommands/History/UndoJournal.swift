@@ -1,4 +1,6 @@
 import FoundationEssentials
+import NIOCore
+import VikClient
 
 /// How far an undo has come. Steps are named by their position in its plan. It does no I/O.
 struct UndoJournal {
@@ -14,7 +16,7 @@ struct UndoJournal {
     }
 
     /// One line of the journal.
-    enum Event: Codable {
+    enum Event: Encodable {
         /// The steps at these positions are about to be sent.
         case sending([Int])
         /// The transaction had no effect, and can be sent again.
@@ -60,5 +62,45 @@ struct UndoJournal {
         if state == .conflict { conflictCount += positions.count }
         if case .written = state { writtenCount += positions.count }
         return true
+    }
+}
+
+extension UndoJournal.Event {
+    /// Nil unless the line is an encoded event. Each undo reads all recent journals, for which `JSONDecoder` is too slow.
+    init?(line: Data) {
+        guard let event = try? EventLine(parsing: ByteBuffer(bytes: line)).event else { return nil }
+        self = event
+    }
+}
+
+/// An object whose only field has the name of the event.
+private struct EventLine: ResponseObject {
+    struct Details: ResponseObject {
+        var positions: [Int]?
+        var version: UInt64?
+        var path: String?
+
+        mutating func read(_ name: String, from json: inout ResponseReader) throws(VikError) {
+            switch name {
+            case "_0": positions = try json.array { json throws(VikError) in try json.number() as Int }
+            case "version": version = try json.number() as UInt64
+            case "by": path = try json.text()
+            default: try json.skip()
+            }
+        }
+    }
+
+    var event: UndoJournal.Event?
+
+    mutating func read(_ name: String, from json: inout ResponseReader) throws(VikError) {
+        let details: Details = try json.object()
+        switch (name, details.positions, details.version) {
+        case ("sending", let positions?, _): event = .sending(positions)
+        case ("rejected", let positions?, _): event = .rejected(positions)
+        case ("conflict", let positions?, _): event = .conflict(positions)
+        case ("written", let positions?, let version?): event = .written(positions, version: version)
+        case ("reverted", _, _): event = details.path.map { .reverted(by: $0) }
+        default: event = nil
+        }
     }
 }

@@ -97,6 +97,13 @@ final class UndoRecord {
         fclose(file)
     }
 
+    /// Nil unless the file is a record. It does not read the journal.
+    static func header(at path: String) -> Header? {
+        guard let file = fopen(path, "re") else { return nil }
+        defer { fclose(file) }
+        return try? readHeader(from: file, path)
+    }
+
     /// Fails only if another process holds the lock. A file system without locks is no reason to do without the undo.
     private static func lock(_ file: UnsafeMutablePointer<FILE>, _ path: String) throws(CommandFailure) {
         let result = flock(fileno(file), LOCK_EX | LOCK_NB)
@@ -127,10 +134,9 @@ final class UndoRecord {
     /// Applies the events after the steps, up to the first line that is incomplete or invalid.
     private func readJournal() {
         fseek(file, endOffset, SEEK_SET)
-        let decoder = JSONDecoder()
         while let line = file.nextLine() {
             guard line.last == UInt8(ascii: "\n") else { return }
-            guard let event = try? decoder.decode(UndoJournal.Event.self, from: line) else { return }
+            guard let event = UndoJournal.Event(line: line) else { return }
             let isValid = journal.apply(event)
             guard isValid else { return }
             endOffset += line.count

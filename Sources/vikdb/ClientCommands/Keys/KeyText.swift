@@ -1,6 +1,7 @@
 import ArgumentParser
 import FoundationEssentials
 import Glibc
+import NIOCore
 import VikCommandLine
 import VikPlatform
 import VikWire
@@ -32,64 +33,72 @@ package enum KeyEncoding: String, CaseIterable, ExpressibleByArgument {
     /// Encodes bytes as a single line. The text encoding escapes invalid UTF-8 and characters that could mislead a
     /// reader in a terminal.
     package func text(of bytes: Data) -> String {
-        var output: [UInt8] = []
+        var output = ByteBuffer()
         write(bytes, to: &output)
-        return String(decoding: output, as: UTF8.self)
+        return String(buffer: output)
     }
 
     /// Appends ``text(of:)`` to `output`.
-    package func write(_ bytes: Data, to output: inout [UInt8]) {
-        switch self {
-        case .text: bytes.withUnsafeBytes { Self.escape($0, to: &output) }
-        case .base64: output += bytes.base64EncodedData()
-        case .hex: output += bytes.withUnsafeBytes { Hex.encode($0) }.utf8
+    package func write(_ data: Data, to output: inout ByteBuffer) {
+        data.withUnsafeBytes { bytes in
+            switch self {
+            case .text: Self.escape(bytes, to: &output)
+            case .base64: Base64.encode(bytes.assumingMemoryBound(to: UInt8.self).span, into: &output)
+            case .hex: output.writeString(Hex.encode(bytes))
+            }
         }
     }
 
-    /// Copies the runs between escapes whole. In data that is not UTF-8, only ASCII can be shown as characters.
-    private static func escape(_ bytes: UnsafeRawBufferPointer, to output: inout [UInt8]) {
+    /// In data that is not UTF-8, only ASCII can be shown as characters.
+    private static func escape(_ bytes: UnsafeRawBufferPointer, to output: inout ByteBuffer) {
         let isText: Bool = (try? UTF8Span(validating: bytes.assumingMemoryBound(to: UInt8.self).span)) != nil
-        var start: Int = 0
-        var position: Int = 0
-        while position < bytes.count {
-            let byte: UInt8 = bytes[position]
-            position += 1
-            if byte >= 0x20, byte < 0x7F, byte != UInt8(ascii: "\\") { continue }
-            let first: Int = position - 1
-            var scalar = Unicode.Scalar(byte)
-            if isText, byte >= 0x80 {
+        let lookedUpBytes: Int = isText ? 0x80 : 0x100
+        let replacements: [Replacement] = replacements
+        output.writeText(atMost: TextWriter.maxEscapeBytes * bytes.count + Replacement.size) { text in
+            var position: Int = 0
+            while position < bytes.count {
+                let byte = Int(bytes[position])
+                if byte < lookedUpBytes {
+                    text.write(first: replacements[byte].count, bytesOf: replacements[byte].word)
+                    position += 1
+                    continue
+                }
                 var decoder = UTF8()
-                var rest = bytes[first...].makeIterator()
-                if case .scalarValue(let decoded) = decoder.decode(&rest) { scalar = decoded }
-                position = first + UTF8.width(scalar)
-                guard scalar.isDeceptive else { continue }
-            }
-            if start < first { output += UnsafeRawBufferPointer(rebasing: bytes[start..<first]) }
-            start = position
-            output.append(UInt8(ascii: "\\"))
-            switch scalar {
-            case "\n": output.append(UInt8(ascii: "n"))
-            case "\t": output.append(UInt8(ascii: "t"))
-            case "\\": output.append(byte)
-            case _ where byte >= 0x80 && !isText:
-                output.append(UInt8(ascii: "x"))
-                appendDigits(of: scalar, to: &output)
-            default:
-                output.append(UInt8(ascii: "u"))
-                output.append(UInt8(ascii: "{"))
-                appendDigits(of: scalar, to: &output)
-                output.append(UInt8(ascii: "}"))
+                var rest = bytes[position...].makeIterator()
+                guard case .scalarValue(let scalar) = decoder.decode(&rest) else { preconditionFailure("it is UTF-8") }
+                let end: Int = position + UTF8.width(scalar)
+                if scalar.isDeceptive {
+                    text.write(string: code(of: scalar))
+                } else {
+                    text.write(bytes: UnsafeRawBufferPointer(rebasing: bytes[position..<end]))
+                }
+                position = end
             }
         }
-        output += UnsafeRawBufferPointer(rebasing: bytes[start...])
     }
 
-    /// In hexadecimal, without leading zeros.
-    private static func appendDigits(of scalar: Unicode.Scalar, to output: inout [UInt8]) {
-        var shift: Int = max(0, 31 - scalar.value.leadingZeroBitCount) & ~3
-        while shift >= 0 {
-            output.append(Hex.digit(UInt8(scalar.value >> shift & 0xF)))
-            shift -= 4
+    private static func code(of scalar: Unicode.Scalar) -> String { "\\u{\(String(scalar.value, radix: 16))}" }
+
+    /// The text for one byte. With a table of these, binary data causes no mispredicted branches.
+    private struct Replacement {
+        static let size: Int = 8
+
+        let word: UInt64
+        let count: Int
+
+        init(_ text: String) {
+            word = text.utf8.reversed().reduce(0) { $0 << 8 | UInt64($1) }
+            count = text.utf8.count
+        }
+    }
+
+    private static let replacements: [Replacement] = (UInt8.min ... .max).map { byte in
+        switch Unicode.Scalar(byte) {
+        case "\n": Replacement(#"\n"#)
+        case "\t": Replacement(#"\t"#)
+        case "\\": Replacement(#"\\"#)
+        case "\u{80}"...: Replacement(#"\x"# + Hex.encode([byte]))
+        case let scalar: Replacement(scalar.isDeceptive ? code(of: scalar) : String(scalar))
         }
     }
 }

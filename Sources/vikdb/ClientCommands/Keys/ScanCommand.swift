@@ -1,7 +1,9 @@
 import ArgumentParser
 import FoundationEssentials
+import NIOCore
 import VikClient
 import VikCommandLine
+import VikWire
 
 /// `vikdb scan`: prints keys in order.
 struct ScanCommand: RemoteCommand {
@@ -82,27 +84,6 @@ struct ScanCommand: RemoteCommand {
 
     private static let pageKeys = 1_000
 
-    /// One line of JSON output.
-    private struct Line: Encodable {
-        let key: Data
-        let value: Data?
-        let version: UInt64
-        let created: UInt64?
-        let writes: UInt64?
-        let expiresIn: Int64?
-        let lease: UInt64?
-
-        init(_ entry: VikClient.Entry, value: Data?) {
-            key = entry.key.data
-            self.value = value
-            version = entry.version
-            created = entry.history?.firstVersion
-            writes = entry.history?.writeCount
-            expiresIn = entry.expiresIn?.components.seconds
-            lease = entry.lease?.id
-        }
-    }
-
     var mayWaitMidLine: Bool { output == .raw }
 
     func validate() throws {
@@ -165,26 +146,38 @@ struct ScanCommand: RemoteCommand {
         return snapshot ? scan.snapshot() : scan
     }
 
-    private func text(of entries: ArraySlice<VikClient.Entry>) throws -> Data {
-        var text: [UInt8] = []
-        let encoder = JSONEncoder()
-        encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
-        encoder.keyEncodingStrategy = .convertToSnakeCase
+    private func text(of entries: ArraySlice<VikClient.Entry>) -> ByteBuffer {
+        if output == .json { return json(of: entries) }
+        var text = ByteBuffer()
         for entry in entries {
-            let value = keysOnly ? nil : entry.value.data
-            switch output {
-            case .json: text += try encoder.encode(Line(entry, value: value))
-            case .raw:
-                text += value ?? entry.key.data
+            if output == .raw {
+                (keysOnly ? entry.key : entry.value).data.withUnsafeBytes { _ = text.writeBytes($0) }
                 continue
-            case .text, .base64, .hex:
-                keys.keyEncoding.write(entry.key.data, to: &text)
-                guard let value else { break }
-                text.append(UInt8(ascii: "\t"))
-                output.encoding.write(value, to: &text)
             }
-            text.append(UInt8(ascii: "\n"))
+            keys.keyEncoding.write(entry.key.data, to: &text)
+            if !keysOnly {
+                text.writeStaticString("\t")
+                output.encoding.write(entry.value.data, to: &text)
+            }
+            text.writeStaticString("\n")
         }
-        return Data(text)
+        return text
+    }
+
+    private func json(of entries: ArraySlice<VikClient.Entry>) -> ByteBuffer {
+        var json = JSONWriter()
+        for entry in entries {
+            json.beginObject()
+            json.field("created", ifPresent: entry.history?.firstVersion)
+            json.field("expires_in", ifPresent: entry.expiresIn?.components.seconds)
+            json.field("key", data: entry.key.data)
+            json.field("lease", ifPresent: entry.lease?.id)
+            json.field("value", data: keysOnly ? nil : entry.value.data)
+            json.field("version", entry.version)
+            json.field("writes", ifPresent: entry.history?.writeCount)
+            json.endObject()
+            json.endLine()
+        }
+        return json.bytes
     }
 }

@@ -16,11 +16,13 @@ package enum StandardOutput {
             "standard output is closed, so the result would be lost; nothing was done", status: EX_IOERR)
     }
 
-    package static func write(_ bytes: Data) throws(CommandFailure) {
+    package static func write(_ bytes: Data) throws(CommandFailure) { try write(ByteBuffer(bytes: bytes)) }
+
+    package static func write(_ bytes: ByteBuffer) throws(CommandFailure) {
         StandardError.clearProgress()
         try ClusterStatus.local { () throws(CommandFailure) in
             let output = try OutputStream("-")
-            try output.write(ByteBuffer(bytes: bytes))
+            try output.write(bytes)
         }
     }
 
@@ -34,6 +36,6 @@ package enum StandardOutput {
     }
 
     package static func write(line: String) throws(CommandFailure) {
-        try write(Data((line + "\n").utf8))
+        try write(ByteBuffer(string: line + "\n"))
     }
 }

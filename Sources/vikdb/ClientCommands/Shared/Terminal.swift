@@ -38,7 +38,12 @@ enum Terminal {
     /// Truncates `text` to `limit` columns, with an ellipsis.
     static func cut(_ text: String, to limit: Int) -> String {
         // No character is shorter than a byte, and counting bytes is free.
-        guard text.utf8.count > limit, width(of: text) > limit else { return text }
+        guard text.utf8.count > limit else { return text }
+        guard text.utf8.contains(0x1B) else {
+            let start: Substring = text.prefix(limit)
+            return start.endIndex == text.endIndex ? text : start.dropLast() + "…"
+        }
+        guard width(of: text) > limit else { return text }
         var kept = ""
         var width = 0
         var isInCode = false

@@ -132,15 +132,16 @@ struct WatchCommand: RemoteCommand {
         do {
             while left > 0, let line = try await stream.next() {
                 if output == .json, handler == nil {
-                    try StandardOutput.write(line.json.data)
+                    try StandardOutput.write(line.json)
                     left -= line.events.count { $0.name != .reset }
                     continue
                 }
+                var text = ByteBuffer()
                 for event in line.events where left > 0 {
-                    if handler == nil { try StandardOutput.write(text(of: event)) }
-                    try await handler?.run(for: event)
+                    if handler == nil { write(event, to: &text) } else { try await handler?.run(for: event) }
                     if event.name != .reset { left -= 1 }
                 }
+                if text.readableBytes > 0 { try StandardOutput.write(text) }
             }
         } catch let error as VikError where error.code == .gone {
             throw CommandFailure(
@@ -166,19 +167,21 @@ struct WatchCommand: RemoteCommand {
         return keysOnly ? watch.keysOnly() : watch
     }
 
-    private func text(of event: WatchEvent) -> Data {
-        if output == .raw { return event.value ?? Data() }
-        var text: [UInt8] = Array(event.name.rawValue.utf8)
+    private func write(_ event: WatchEvent, to text: inout ByteBuffer) {
+        if output == .raw {
+            event.value?.withUnsafeBytes { _ = text.writeBytes($0) }
+            return
+        }
+        text.writeString(event.name.rawValue)
         if let key = event.key {
-            text.append(UInt8(ascii: "\t"))
+            text.writeStaticString("\t")
             keys.keyEncoding.write(key, to: &text)
         }
         if let value = event.value {
-            text.append(UInt8(ascii: "\t"))
+            text.writeStaticString("\t")
             output.encoding.write(value, to: &text)
         }
-        text.append(UInt8(ascii: "\n"))
-        return Data(text)
+        text.writeStaticString("\n")
     }
 }
 

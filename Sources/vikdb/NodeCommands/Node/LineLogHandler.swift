@@ -3,6 +3,7 @@ import NIOCore
 import VikClientCommands
 import VikGateway
 import VikPlatform
+import VikWire
 
 /// How log events are written.
 enum LogFormat: String, CaseIterable {

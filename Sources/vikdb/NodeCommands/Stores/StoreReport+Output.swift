@@ -1,6 +1,7 @@
 import VikGateway
 import VikPlatform
 import VikStoreTools
+import VikWire
 
 /// What `vikdb check` prints.
 extension StoreReport {

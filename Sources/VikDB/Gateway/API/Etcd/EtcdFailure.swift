@@ -1,3 +1,5 @@
+import VikWire
+
 extension EtcdCode {
     fileprivate var status: HTTPStatus {
         switch self {

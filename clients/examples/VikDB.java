@@ -1,6 +1,7 @@
 import static java.nio.charset.StandardCharsets.UTF_8;
 
 import java.io.IOException;
+import java.math.BigDecimal;
 import java.net.URI;
 import java.net.URLEncoder;
 import java.net.http.HttpClient;
@@ -8,6 +9,7 @@ import java.net.http.HttpRequest;
 import java.net.http.HttpResponse;
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.time.Duration;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
@@ -38,11 +40,13 @@ public final class VikDB {
   private static final int POLL_SECONDS = 10;
 
   /** A node would ignore any other header, such as a misspelt condition, and write in any case. */
-  private static final List<String> PUT_HEADERS =
+  private static final List<String> WRITE_HEADERS =
       List.of("If-Match", "If-None-Match", "Idempotency-Key");
 
   /** A proxy that compresses turns "7" into W/"7" or "7-gzip", which no write matches. */
   private static final Pattern ETAG = Pattern.compile("(?:W/)?\"(\\d+)(?:[-;][a-z]+)?\"");
+
+  private static final Pattern NUMBER = Pattern.compile("\"number\":(-?\\d+)");
 
   /** A key's value, and its version for a condition. */
   public record Entry(String value, String etag) {}
@@ -80,18 +84,57 @@ public final class VikDB {
   /** Returns false if the condition, such as {@code Map.of("If-Match", etag)}, does not hold. */
   public boolean put(String key, String value, Map<String, String> condition)
       throws IOException, InterruptedException {
-    if (!PUT_HEADERS.containsAll(condition.keySet())) {
-      throw new IllegalArgumentException("the condition may have only " + PUT_HEADERS);
-    }
-    return write(encode(key), value, condition);
+    return write("PUT", encode(key), value, condition);
   }
 
-  private boolean write(String path, String value, Map<String, String> condition)
+  /** Stores a key that is deleted after {@code ttl}. */
+  public boolean put(String key, String value, Map<String, String> condition, Duration ttl)
       throws IOException, InterruptedException {
+    return write("PUT", encode(key) + "?" + ttlParameter(ttl), value, condition);
+  }
+
+  /** Deleting a missing key succeeds. Returns false if the condition does not hold. */
+  public boolean delete(String key, Map<String, String> condition)
+      throws IOException, InterruptedException {
+    return write("DELETE", encode(key), "", condition);
+  }
+
+  /** Adds to a counter, and returns the sum. A missing key counts as 0. */
+  public long increment(String key, long by) throws IOException, InterruptedException {
+    return count(encode(key) + "?increment=" + by);
+  }
+
+  /** The TTL applies only if this creates the counter. */
+  public long increment(String key, long by, Duration ttl)
+      throws IOException, InterruptedException {
+    return count(encode(key) + "?increment=" + by + "&" + ttlParameter(ttl));
+  }
+
+  private long count(String path) throws IOException, InterruptedException {
+    var number = NUMBER.matcher(send("POST", path, writeHeaders(Map.of()), "", 0, 200).body());
+    if (!number.find()) {
+      throw new IOException("the response to an increment is not VikDB's");
+    }
+    return Long.parseLong(number.group(1));
+  }
+
+  private boolean write(String method, String path, String value, Map<String, String> condition)
+      throws IOException, InterruptedException {
+    return send(method, path, writeHeaders(condition), value, 0, 412).statusCode() == 200;
+  }
+
+  private static Map<String, String> writeHeaders(Map<String, String> condition) {
+    if (!WRITE_HEADERS.containsAll(condition.keySet())) {
+      throw new IllegalArgumentException("the condition may have only " + WRITE_HEADERS);
+    }
     // All attempts have the same idempotency key, so the cluster applies only one of them.
     var headers = new HashMap<>(condition);
     headers.putIfAbsent("Idempotency-Key", UUID.randomUUID().toString());
-    return send("PUT", path, headers, value, 0, 412).statusCode() == 200;
+    return headers;
+  }
+
+  private static String ttlParameter(Duration ttl) {
+    return "ttl=" + BigDecimal.valueOf(ttl.toMillis(), 3).toPlainString();
   }
 
   /**
@@ -105,7 +148,7 @@ public final class VikDB {
       var value = change.apply(entry.map(Entry::value));
       var condition = entry.map(old -> Map.of("If-Match", old.etag()));
       var path = encode(key) + "?keep_ttl=true";
-      if (write(path, value, condition.orElse(Map.of("If-None-Match", "*")))) {
+      if (write("PUT", path, value, condition.orElse(Map.of("If-None-Match", "*")))) {
         return value;
       }
     }
@@ -241,7 +284,7 @@ public final class VikDB {
     follower.start();
     try (var lines = new Scanner(System.in)) {
       for (; lines.hasNextLine(); lines.nextLine()) {
-        var count = db.update("demo/counter", old -> "" + (Long.parseLong(old.orElse("0")) + 1));
+        var count = db.increment("demo/counter", 1);
         System.out.println("counter: " + count);
       }
     } finally {

@@ -16,8 +16,8 @@ const ATTEMPT_MS = 3_000;
 const RETRY_MS = 30_000;
 /** How long a node waits for a folder to change. */
 const POLL_SECONDS = 10;
-/** The headers that `put` accepts. A node would ignore a misspelt condition, and write in any case. */
-const PUT_HEADERS = ["If-Match", "If-None-Match", "Idempotency-Key"];
+/** The headers that a write accepts. A node would ignore a misspelt condition, and write in any case. */
+const WRITE_HEADERS = ["If-Match", "If-None-Match", "Idempotency-Key"];
 
 /** @typedef {{ status: number, body: string, etag: string | null }} Reply */
 
@@ -25,6 +25,22 @@ const PUT_HEADERS = ["If-Match", "If-None-Match", "Idempotency-Key"];
 function encode(key) {
     if (typeof key !== "string") throw new TypeError(`the key must be a string, not ${typeof key}`);
     return encodeURIComponent(key);
+}
+
+/** @param {unknown} ttl seconds, or undefined for none */
+function ttlParameter(ttl) {
+    if (ttl === undefined) return "";
+    if (typeof ttl !== "number") throw new TypeError(`the TTL must be a number of seconds, not ${typeof ttl}`);
+    return `ttl=${ttl}`;
+}
+
+/** @param {Record<string, string>} condition */
+function writeHeaders(condition) {
+    if (condition?.constructor !== Object || Object.keys(condition).some((name) => !WRITE_HEADERS.includes(name))) {
+        throw new TypeError(`the condition must be a plain object with only ${WRITE_HEADERS.join(", ")}`);
+    }
+    // All attempts have the same idempotency key, so the cluster applies only one of them.
+    return { ...condition, "Idempotency-Key": condition["Idempotency-Key"] ?? randomUUID() };
 }
 
 /** A proxy that compresses turns `"7"` into `W/"7"` or `"7-gzip"`, which no write matches. @param {Headers} headers */
@@ -60,12 +76,32 @@ export class VikDB {
     /**
      * Returns false if the condition, such as `{ "If-Match": etag }`, does not hold.
      * @param {string} key @param {string} value @param {Record<string, string>} [condition]
+     * @param {number} [ttl] the seconds after which the key is deleted
      */
-    async put(key, value, condition = {}) {
-        if (condition?.constructor !== Object || Object.keys(condition).some((name) => !PUT_HEADERS.includes(name))) {
-            throw new TypeError(`the condition must be a plain object with only ${PUT_HEADERS.join(", ")}`);
-        }
-        return await this.#write(encode(key), value, condition);
+    async put(key, value, condition = {}, ttl) {
+        return await this.#write(`${encode(key)}?${ttlParameter(ttl)}`, value, condition);
+    }
+
+    /**
+     * Deleting a missing key succeeds. Returns false if the condition does not hold.
+     * @param {string} key @param {Record<string, string>} [condition]
+     */
+    async delete(key, condition = {}) {
+        const reply = await this.#send("DELETE", encode(key), writeHeaders(condition), [200, 412]);
+        return reply.status === 200;
+    }
+
+    /**
+     * Adds to a counter, and returns the sum as a BigInt. A missing key counts as 0, and only then the TTL applies.
+     * @param {string} key @param {number | bigint} [by] @param {number} [ttl]
+     */
+    async increment(key, by = 1, ttl) {
+        const path = `${encode(key)}?increment=${BigInt(by)}&${ttlParameter(ttl)}`;
+        const reply = await this.#send("POST", path, writeHeaders({}), [200]);
+        // JSON.parse would round a large counter.
+        const number = reply.body.match(/"number":(-?\d+)/);
+        if (!number) throw new Error("the response to an increment is not VikDB's");
+        return BigInt(number[1]);
     }
 
     /**
@@ -115,9 +151,7 @@ export class VikDB {
     async #write(path, value, condition) {
         // fetch would store an object as "[object Object]", and undefined as an empty value.
         if (typeof value !== "string") throw new TypeError(`the value must be a string, not ${typeof value}`);
-        // All attempts have the same idempotency key, so the cluster applies only one of them.
-        const headers = { ...condition, "Idempotency-Key": condition["Idempotency-Key"] ?? randomUUID() };
-        const reply = await this.#send("PUT", path, headers, [200, 412], value);
+        const reply = await this.#send("PUT", path, writeHeaders(condition), [200, 412], value);
         return reply.status === 200;
     }
 
@@ -182,6 +216,6 @@ console.log("demo/node:", (await db.get("demo/node"))?.value);
 
 db.follow("demo/", (state) => console.log("folder:", JSON.stringify(state)));
 for await (const _ of createInterface({ input: process.stdin })) {
-    console.log("counter:", await db.update("demo/counter", (value) => `${BigInt(value ?? 0) + 1n}`));
+    console.log("counter:", `${await db.increment("demo/counter")}`);
 }
 process.exit();

@@ -4,10 +4,10 @@ import VikTestSupport
 
 extension ProcessTests {
     /// The programs in `clients/examples`, each of which adds 1 to the same counter for every line of input.
-    @Suite(.needs(.node, .go, .javac)) struct LanguageExampleTests {
+    @Suite(.needs(.node, .javac)) struct LanguageExampleTests {
         private static let folder = Repository.root.shellQuoted + "/clients/examples"
         private static let commands = [
-            "node": "node \(folder)/example.mjs", "go": "./example", "java": "java \(folder)/VikDB.java",
+            "node": "node \(folder)/example.mjs", "java": "java \(folder)/VikDB.java",
         ]
 
         /// Feeds a program a few lines at a time until the file `stop` exists, and ends its input at `quit`.
@@ -26,7 +26,7 @@ extension ProcessTests {
             """
         }
 
-        @Test func noUpdateIsLostOrRepeatedWhileLeadersAreKilledAndFrozen() throws {
+        @Test func noIncrementIsLostOrRepeatedWhileLeadersAreKilledAndFrozen() throws {
             let secured = try SecuredCluster()
             let cluster = secured.cluster
             let shell = CommandShell(endpoints: secured.endpoints.map { $0 + "/" })
@@ -37,7 +37,6 @@ extension ProcessTests {
                 vikdb token create admin -allow admin >/dev/null
                 vikdb token mode enforce
                 vikdb put demo/counter 0 -ttl 1h
-                GOCACHE=$PWD/cache GOPATH=$PWD/go go build -o example \(Self.folder)/example.go
                 """)
             try #require(setUp.exit == .code(0), "\(setUp.errors)")
             let programs = try Self.commands.map { try shell.start($0.key, Self.script($0.key, $0.value)) }
@@ -95,7 +94,7 @@ extension ProcessTests {
                 return state?.contains(#""demo/counter":"\#(all.count)""#) == true
             }
             let counter = try shell.run("vikdb get demo/counter -output json -token-file demo.token")
-            #expect(counter.output.contains("expires_in"), "the updates keep the TTL: \(counter.output)")
+            #expect(counter.output.contains("expires_in"), "the increments keep the TTL: \(counter.output)")
             TextFile.write("", to: shell.path("quit"))
             for program in programs { #expect(try program.wait() == .code(0)) }
             for name in Self.commands.keys { #expect(lines(name + ".out").first == "demo/\(name): hello") }
@@ -109,11 +108,9 @@ extension ProcessTests {
         private static func prepare(
             _ name: String, to shell: CommandShell, at port: Int, running code: String? = nil
         ) throws -> String {
-            let goRun = "env GOCACHE=$PWD/cache GOPATH=$PWD/go go run"
             let examples: [String: (file: String, demo: String, end: String, command: String)] = [
                 "node": ("example.mjs", #"await db.put("demo/"#, "\nprocess.exit();", "node"),
                 "java": ("VikDB.java", #"db.put("demo/"#, "\n}}", "java"),
-                "go": ("example.go", #"must(db.Put("demo/"#, "\n_ = bufio.ScanLines\n}", goRun),
             ]
             let example = try #require(examples[name])
             var text = TextFile.read(Repository.root + "/clients/examples/" + example.file)
@@ -133,6 +130,33 @@ extension ProcessTests {
             defer { extendLifetime((node, shell)) }
             let command = try prepare(name, to: shell, at: node.process.apiPort, running: code)
             return try shell.run("env -u VIKDB_ENDPOINTS \(command) && vikdb scan")
+        }
+
+        private static let writers: [String: String] = [
+            "node": """
+            await db.put("gone", "");
+            await db.put("brief", "1", {}, 600);
+            await db.update("brief", (value) => value + "0");
+            console.log(await db.delete("gone", { "If-Match": '"999"' }), await db.delete("gone"));
+            console.log(`${await db.increment("limit", 9007199254740993n, 600)} ${await db.increment("brief", -11)}`);
+            """,
+            "java": """
+            db.put("gone", "", Map.of());
+            db.put("brief", "1", Map.of(), Duration.ofMinutes(10));
+            db.update("brief", value -> value.orElseThrow() + "0");
+            System.out.println(db.delete("gone", Map.of("If-Match", "\\"999\\"")) + " " + db.delete("gone", Map.of()));
+            System.out.println(
+                db.increment("limit", 9007199254740993L, Duration.ofMinutes(10)) + " " + db.increment("brief", -11));
+            """,
+        ]
+
+        @Test(arguments: ["node", "java"]) func deletesCountersAndTTLsWork(name: String) throws {
+            let node = try SingleNode()
+            let shell = CommandShell(node)
+            defer { extendLifetime((node, shell)) }
+            let command = try Self.prepare(name, to: shell, at: node.process.apiPort, running: Self.writers[name])
+            let run = try shell.run("\(command) && vikdb scan -keys-only && vikdb scan -output json | grep -c expires_in")
+            #expect(run.output == "false true\n9007199254740993 -1\nbrief\nlimit\n2\n", "\(run.errors)")
         }
 
         @Test func nodeFollowWaitsForEachCall() throws {
@@ -185,13 +209,15 @@ extension ProcessTests {
                     () => db.put(undefined, "new"),
                     () => db.put("k", "new", { ttl: 1 }),
                     () => db.put("k", "new", 60),
+                    () => db.put("k", "new", {}, null),
+                    () => db.delete("k", { version: "1" }),
                     () => db.put("k", "new", new Headers({ "If-None-Match": "*" })),
                     () => db.update("k", () => {}),
                     () => db.get(undefined),
                 ]) await call().then(() => console.log(`accepted ${call}`), (error) => console.log(error.name));
                 """
             let run = try Self.run("node", code)
-            #expect(run.output == String(repeating: "TypeError\n", count: 8) + "k\told\n", "\(run.errors)")
+            #expect(run.output == String(repeating: "TypeError\n", count: 10) + "k\told\n", "\(run.errors)")
         }
 
         @Test func javaRejectsAConditionThatItDoesNotKnow() throws {
@@ -223,19 +249,9 @@ extension ProcessTests {
                 return value.orElse("missing");
             });
             """,
-            "go": """
-            must(db.Put("k", "old", nil))
-            must(db.Update("k", func(entry Entry) string {
-                if entry.ETag == "" {
-                    return "missing"
-                }
-                must(httpClient.Do(must(http.NewRequest("DELETE", db.Endpoints[0]+"/raw/k", nil))))
-                return entry.Value
-            }))
-            """,
         ]
 
-        @Test(arguments: ["node", "java", "go"]) func updateStartsOverIfTheKeyDisappears(name: String) throws {
+        @Test(arguments: ["node", "java"]) func updateStartsOverIfTheKeyDisappears(name: String) throws {
             let code = try #require(Self.interruptedUpdates[name])
             let run = try Self.run(name, code)
             #expect(run.output == "k\tmissing\n", "\(run.errors)")
@@ -268,6 +284,9 @@ extension ProcessTests {
             let proxy = try shell.start("nginx", "exec nginx -p $PWD -e error.log -c nginx.conf")
             defer { proxy.kill() }
             let command = try Self.prepare(name, to: shell, at: port)
+            let file = shell.path(name == "node" ? "example.mjs" : "VikDB.java")
+            let update = #"db.update("demo/counter", old \#(name == "node" ? "=>" : "->") "2")"#
+            TextFile.write(TextFile.read(file).replacing(/db\.increment\("demo\/counter".*?\)/, with: update), to: file)
             // The program retries until nginx listens. A state that is printed twice shows that `follow` does not wait.
             let script = """
                 vikdb put demo/counter 1 >/dev/null
@@ -301,7 +320,7 @@ extension ProcessTests {
             #expect(run.errors.contains("VIKDB_TOKEN_FILE is empty"), "\(run.errors)")
         }
 
-        @Test(arguments: ["node", "java", "go"]) func emptyEndpointsAreAnError(name: String) throws {
+        @Test(arguments: ["node", "java"]) func emptyEndpointsAreAnError(name: String) throws {
             let node = try SingleNode()
             let shell = CommandShell(node)
             defer { extendLifetime((node, shell)) }

@@ -37,7 +37,7 @@ bench: build
 clean:
 	rm -rf .build .build-coverage .build-thread .build-address .build-docs .build-api .build-upgrade \
 		.build-python .build-python-client .build-etcd .build-archive .build-dist .build-wheel .build-containers \
-		.build-java .build-measure .build-fuzz .build-release dist vikdb vikbench
+		.build-go .build-java .build-measure .build-fuzz .build-release dist vikdb vikbench
 
 ### Change the code
 

@@ -133,6 +133,8 @@ case $task in
     measure)
         command -v etcd >/dev/null || packages+=(etcd-server)
         command -v etcdctl >/dev/null || packages+=(etcd-client)
+        require_programs go
+        [ -d /usr/share/gocode/src/go.etcd.io ] || packages+=(golang-etcd-server-dev)
         command -v wrk >/dev/null || packages+=(wrk)
         /usr/bin/python3 -c 'import ensurepip, etcd3' 2>/dev/null || packages+=(python3-venv python3-etcd3)
         ;;

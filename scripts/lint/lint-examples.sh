@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Runs each language's usual formatter and checker on clients/examples. Part of scripts/lint/lint-scripts.sh, which
-# installs Deno.
+# Runs each language's usual formatter and checker on the Go client and on clients/examples. Part of
+# scripts/lint/lint-scripts.sh, which installs Deno.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
@@ -8,15 +8,15 @@ readonly deno=$PWD/.build-python/bin/deno java_tools=$PWD/.build-java
 export DENO_DIR=$PWD/.build-python/deno DENO_NO_UPDATE_CHECK=1
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
-cd clients/examples
 status=0
 
+if gofmt -d clients/go scripts/measure | grep .; then status=1; fi
+(cd clients/go && GOCACHE=$OLDPWD/.build-go/cache GOFLAGS=-buildvcs=false go vet ./...) || status=1
+
+cd clients/examples
 "$deno" fmt --quiet --no-config --line-width 120 --check example.mjs || status=1
 "$deno" lint --quiet --compact --no-config example.mjs || status=1
 "$deno" check --quiet --no-config example.mjs || status=1
-
-diff <(gofmt example.go) example.go || status=1
-GOCACHE=$work go vet example.go || status=1
 
 javac -Xlint:all -Werror -d "$work" VikDB.java || status=1
 # Debian does not have this formatter.

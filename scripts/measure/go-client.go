@@ -1,11 +1,12 @@
-// Sends puts or linearizable gets to etcd over gRPC, in a closed loop, and prints the same JSON as wrk does in load.py.
-// Keys and values are those of load.py too. The clients share one connection, as they do in an application.
+// Sends puts or linearizable gets through the Go client of VikDB or of etcd, in a closed loop, and prints the same JSON
+// as wrk does in load.py. The keys are those of load.py too. All goroutines share one client.
 //
-//	etcd-grpc HOST:PORT put|get CLIENTS KEYS SECONDS
+//	go-client vikdb|etcd HOST:PORT put|get GOROUTINES KEYS SECONDS
 package main
 
 import (
 	"context"
+	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -13,11 +14,11 @@ import (
 	"os"
 	"sort"
 	"strconv"
-	"strings"
 	"sync/atomic"
 	"time"
 
 	"go.etcd.io/etcd/clientv3"
+	"vikdb"
 )
 
 const valueBytes int = 256
@@ -28,21 +29,22 @@ const gracePeriod time.Duration = 10 * time.Second
 type request func(ctx context.Context, key string) error
 
 func main() {
-	if len(os.Args) != 6 {
-		log.Fatal("usage: etcd-grpc HOST:PORT put|get CLIENTS KEYS SECONDS")
+	if len(os.Args) != 7 {
+		log.Fatal("usage: go-client vikdb|etcd HOST:PORT put|get GOROUTINES KEYS SECONDS")
 	}
-	etcd, err := clientv3.New(clientv3.Config{Endpoints: []string{os.Args[1]}})
-	if err != nil {
-		log.Fatal(err)
-	}
-	keys := make([]string, positive(os.Args[4]))
+	keys := make([]string, positive(os.Args[5]))
 	for number := range keys {
 		keys[number] = fmt.Sprintf("key%06d", number)
 	}
-	send := requestNamed(os.Args[2], etcd)
+	value := make([]byte, valueBytes)
+	if _, err := rand.Read(value); err != nil {
+		log.Fatal(err)
+	}
+	connect := map[string]func(string, []byte) map[string]request{"vikdb": vikdbRequests, "etcd": etcdRequests}
+	send := connect[os.Args[1]](os.Args[2], value)[os.Args[3]]
 	start := time.Now()
-	end := start.Add(time.Duration(positive(os.Args[5])) * time.Second)
-	latencies := run(send, positive(os.Args[3]), keys, end)
+	end := start.Add(time.Duration(positive(os.Args[6])) * time.Second)
+	latencies := run(send, positive(os.Args[4]), keys, end)
 	elapsed := time.Since(start)
 	sort.Slice(latencies, func(one, other int) bool { return latencies[one] < latencies[other] })
 	report := map[string]int64{
@@ -54,25 +56,42 @@ func main() {
 	}
 }
 
-func requestNamed(name string, etcd *clientv3.Client) request {
-	switch name {
-	case "put":
-		value := strings.Repeat("v", valueBytes)
-		return func(ctx context.Context, key string) error {
-			_, err := etcd.Put(ctx, key, value)
+func vikdbRequests(address string, value []byte) map[string]request {
+	db, err := vikdb.New(vikdb.Config{Endpoints: []string{address}})
+	if err != nil {
+		log.Fatal(err)
+	}
+	return map[string]request{
+		"put": func(ctx context.Context, key string) error {
+			_, err := db.Put(ctx, key, value)
 			return err
-		}
-	case "get":
-		return func(ctx context.Context, key string) error {
+		},
+		"get": func(ctx context.Context, key string) error {
+			_, err := db.Get(ctx, key)
+			return err
+		},
+	}
+}
+
+func etcdRequests(address string, value []byte) map[string]request {
+	etcd, err := clientv3.New(clientv3.Config{Endpoints: []string{address}})
+	if err != nil {
+		log.Fatal(err)
+	}
+	text := string(value)
+	return map[string]request{
+		"put": func(ctx context.Context, key string) error {
+			_, err := etcd.Put(ctx, key, text)
+			return err
+		},
+		"get": func(ctx context.Context, key string) error {
 			response, err := etcd.Get(ctx, key)
 			if err == nil && len(response.Kvs) == 0 {
 				return errors.New(key + " is missing")
 			}
 			return err
-		}
+		},
 	}
-	log.Fatalf("expected put or get, not %q", name)
-	return nil
 }
 
 // Uses the keys in order, and returns the latency of every request. A failed request ends the program.

@@ -36,7 +36,9 @@ func main() {
 	put("warm-up")
 	latencies := make([]time.Duration, rate*must(strconv.Atoi(os.Args[5])))
 	start := time.Now()
-	due := func(number int) time.Time { return start.Add(time.Duration(number) * time.Second / time.Duration(rate)) }
+	due := func(number int) time.Time {
+		return start.Add(time.Duration(number) * time.Second / time.Duration(rate))
+	}
 	places := make(chan bool, clients)
 	var pending sync.WaitGroup
 	for number := range latencies {

@@ -16,7 +16,8 @@ def plain() -> bytes:
 
 
 def yaml() -> bytes:
-    return "".join(f"{word()}:\n  host: {word()}.example\n  port: {random.randrange(65536)}\n" for _ in range(5)).encode()
+    services = (f"{word()}:\n  host: {word()}.example\n  port: {random.randrange(65536)}\n" for _ in range(5))
+    return "".join(services).encode()
 
 
 def indented_json() -> bytes:

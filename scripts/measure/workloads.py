@@ -77,7 +77,8 @@ def http(method: str, path: str, body: str = "", connections: int = 32, node: st
         texts = ",".join(f'"{encoded(value)}"' for value in values.mixed(1000))
         code = f"""
             local key, value, number = key(all), values[math.random(#values)], math.random(all - 100)
-            local other, first, last, lease = keys[number], keys[number], keys[number + 100], "{store.variables['LEASE']}"
+            local other, first, last = keys[number], keys[number], keys[number + 100]
+            local lease = "{store.variables['LEASE']}"
             if other == key then other = keys[number + 1] end
             path, body = {lua(path)}, {lua(body) if body else "nil"}"""
         script = f"values = {{{texts}}}\n" + load.script((method, code), HTTP_KEYS)
@@ -149,6 +150,19 @@ def fill_for_sync(store: Store) -> None:
         path.write_bytes(value)
         lines.append(json.dumps({"key": encoded(f"imported/{number}".encode()), "value": encoded(value)}) + "\n")
     (root / "files.jsonl").write_text("".join(lines), encoding="ascii")
+
+
+def fill_for_go(store: Store) -> None:
+    """Debian has etcd's client only as sources for GOPATH, so VikDB's is put there too."""
+    fill_for_requests(store)
+    store.run('mkdir src && ln -s "$HERE/../../clients/go" src/vikdb && GO111MODULE=off GOPATH=$PWD:/usr/share/gocode '
+              'GOCACHE=$(realpath -m "$HERE/../../.build-go/cache") go build -o go-client "$HERE/go-client.go"')
+
+
+def go(operation: str, goroutines: int) -> Workload:
+    ours, peer = (generator(f"./go-client {system} $LEADER {operation} {goroutines} {HTTP_KEYS} $DURATION")
+                  for system in ("vikdb", "etcd"))
+    return Workload(f"{operation}, {goroutines} at once", ours, peer)
 
 
 def count(name: str) -> Workload:
@@ -247,4 +261,5 @@ GROUPS = [
         python("batch of 1,000 keys", "put-many"),
         python("lock", "lock"),
     ]),
+    Group("Go", fill_for_go, [go(operation, number) for operation in ("get", "put") for number in (1, 64)]),
 ]

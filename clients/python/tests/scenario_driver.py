@@ -1,4 +1,4 @@
-"""The Python client as the shared scenarios see it. Tests/Tools/VikScenarioDriver is its twin.
+"""The Python client as the shared scenarios see it. Its twins are VikScenarioDriver and clients/go/internal/driver.
 
     scenario_driver.py TIMEOUT
 

@@ -1,5 +1,6 @@
 """Runs the program that stands for a client in the shared scenarios."""
 
+import functools
 import os
 import select
 import shutil
@@ -8,14 +9,48 @@ import sys
 import tempfile
 from pathlib import Path
 
-from support import PATIENCE, eventually
+import pytest
+from support import PATIENCE, REPOSITORY, eventually
 
-LANGUAGES = ["python", "swift"]
+LANGUAGES = ["python", "swift", "go"]
+GO_CLIENT = REPOSITORY / "clients/go"
+GO_BUILDS = REPOSITORY / ".build-go"
+
+
+def go_environment():
+    """Without the user's settings, and without the network."""
+    if subprocess.run("go doc sync/atomic.Uint64", shell=True, capture_output=True).returncode != 0:
+        pytest.skip("needs Go 1.19 or later")
+    return {name: value for name, value in os.environ.items() if not name.startswith("GO") or name == "GOROOT"} | {
+        "GOENV": "off",
+        "GOPROXY": "off",
+        "GOTOOLCHAIN": "local",
+        "GOCACHE": str(GO_BUILDS / "cache"),
+        "GOFLAGS": "-buildvcs=false -modcacherw",
+    }
+
+
+def race_flags():
+    """The race detector needs a C compiler."""
+    return ["-race"] if shutil.which("gcc") else []
+
+
+@functools.cache
+def build_go_driver():
+    environment = go_environment()
+    GO_BUILDS.mkdir(exist_ok=True)
+    # Several test processes may build it at once.
+    own = GO_BUILDS / f"driver-{os.getpid()}"
+    command = ["go", "build", *race_flags(), "-o", own, "./internal/driver"]
+    subprocess.run(command, cwd=GO_CLIENT, env=environment, check=True)
+    return own.replace(GO_BUILDS / "driver")
 
 
 def driver_command(language):
     if language == "python":
         return [sys.executable, Path(__file__).with_name("scenario_driver.py")]
+    if language == "go":
+        return ["env", "GORACE=halt_on_error=1", build_go_driver()]
     program = shutil.which("VikScenarioDriver")
     assert program, "run scripts/build/swift-build.sh --product VikScenarioDriver first"
     return [program]

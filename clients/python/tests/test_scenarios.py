@@ -1,4 +1,4 @@
-"""The rules that the Python and the Swift client both keep. Each scenario drives a program in either language."""
+"""The rules that all clients keep. Each scenario drives a program in each language."""
 
 import contextlib
 import json
@@ -23,10 +23,11 @@ LONG_TTL = 3600
 
 @pytest.fixture(params=LANGUAGES)
 def start(request):
+    command = driver_command(request.param)
     with contextlib.ExitStack() as stack:
 
         def start_client(endpoints, **options):
-            client = ClientProcess(driver_command(request.param), endpoints, **options)
+            client = ClientProcess(command, endpoints, **options)
             return stack.enter_context(contextlib.closing(client))
 
         yield start_client

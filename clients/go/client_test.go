@@ -1,0 +1,336 @@
+package vikdb_test
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"log"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"reflect"
+	"regexp"
+	"runtime"
+	"sort"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"vikdb"
+)
+
+// The developer's own settings must not send a test to a real cluster.
+func TestMain(m *testing.M) {
+	for _, variable := range os.Environ() {
+		if name, _, _ := strings.Cut(variable, "="); strings.HasPrefix(name, "VIKDB_") {
+			os.Unsetenv(name)
+		}
+	}
+	endpoints := os.Getenv("VIK_TEST_ENDPOINTS")
+	if endpoints == "" {
+		log.Fatal("these tests need nodes of their own: run scripts/python-client-test.sh tests/test_go.py")
+	}
+	os.Setenv("VIKDB_ENDPOINTS", endpoints)
+	os.Exit(m.Run())
+}
+
+func connect(t *testing.T, endpoints ...string) *vikdb.Client {
+	db := must(vikdb.New(vikdb.Config{Endpoints: endpoints, Timeout: time.Minute}))
+	t.Cleanup(func() { db.Close() })
+	return db
+}
+
+func expect(t *testing.T, got, wanted any) {
+	t.Helper()
+	if target, ok := wanted.(error); ok {
+		if err, _ := got.(error); errors.Is(err, target) {
+			return
+		}
+	} else if reflect.DeepEqual(got, wanted) {
+		return
+	}
+	t.Errorf("got %v, wanted %v", got, wanted)
+}
+
+func failure[T any](_ T, err error) error { return err }
+
+func eventually(t *testing.T, condition func() bool) {
+	t.Helper()
+	for deadline := time.Now().Add(time.Minute); !condition(); time.Sleep(10 * time.Millisecond) {
+		if time.Now().After(deadline) {
+			t.Fatal("the condition never held")
+		}
+	}
+}
+
+func keys(db *vikdb.Client, r vikdb.Range) []string {
+	names := []string{}
+	for _, entry := range must(db.List(ctx, r)) {
+		names = append(names, entry.Key)
+	}
+	return names
+}
+
+// fakeNode gives the responses in turn, and then repeats the last.
+func fakeNode(t *testing.T, responses ...http.HandlerFunc) (string, func() []*http.Request) {
+	var mutex sync.Mutex
+	var requests []*http.Request
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		io.Copy(io.Discard, r.Body)
+		mutex.Lock()
+		requests = append(requests, r)
+		respond := responses[0]
+		if len(responses) > 1 {
+			responses = responses[1:]
+		}
+		mutex.Unlock()
+		respond(w, r)
+	}))
+	t.Cleanup(server.Close)
+	return server.URL, func() []*http.Request {
+		mutex.Lock()
+		defer mutex.Unlock()
+		return requests
+	}
+}
+
+func respond(status int, body string, header ...string) http.HandlerFunc {
+	return func(w http.ResponseWriter, _ *http.Request) {
+		if header != nil {
+			w.Header().Set(header[0], header[1])
+		}
+		w.WriteHeader(status)
+		io.WriteString(w, body)
+	}
+}
+
+func hangUp(http.ResponseWriter, *http.Request)     { panic(http.ErrAbortHandler) }
+func freeze(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }
+
+var written = respond(200, `{"success":true,"version":7}`)
+
+func TestAnyBytesWorkAsKeyAndValue(t *testing.T) {
+	db := connect(t)
+	// The last is "txn" in Base64 without padding.
+	for _, key := range []string{"bytes/../x", "bytes %2F+;&=?#", "bytes\r\n\x00\xff", "\xb7\x19"} {
+		version := must(db.Put(ctx, key, []byte(key)))
+		entry := vikdb.Entry{Key: key, Value: []byte(key), Version: version}
+		expect(t, must(db.Get(ctx, key)), entry)
+		expect(t, must(db.List(ctx, vikdb.Range{Prefix: key})), []vikdb.Entry{entry})
+		expect(t, must(db.DeletePrefix(ctx, key)), int64(1))
+		expect(t, failure(db.Get(ctx, key)), vikdb.ErrKeyNotFound)
+	}
+}
+
+func TestZeroValuesNeverMeanEverythingOrForEver(t *testing.T) {
+	url, requests := fakeNode(t, written)
+	db := connect(t, url)
+	for _, err := range []error{
+		failure(db.Put(ctx, "", nil)),
+		failure(db.Put(ctx, "a", nil, vikdb.TTL(0))),
+		failure(db.Put(ctx, "a", nil, vikdb.WithLease(0))),
+		failure(db.Put(ctx, "a", nil, vikdb.IdempotencyKey(""))),
+		failure(db.Put(ctx, "a", nil, vikdb.Option{})),
+		failure(db.Put(ctx, "a", nil, vikdb.IfAbsent(), vikdb.IfVersion(3))),
+		failure(db.Increment(ctx, "a", 1, vikdb.IfVersion(3))),
+		failure(db.DeletePrefix(ctx, "")),
+		failure(db.Txn(ctx, vikdb.Txn{Else: []vikdb.Op{vikdb.OpDeleteRange("a", "")}})),
+		failure(db.Txn(ctx, vikdb.Txn{Then: []vikdb.Op{vikdb.OpPut("a", nil, vikdb.IfAbsent())}})),
+		failure(vikdb.New(vikdb.Config{Endpoints: []string{}})),
+	} {
+		expect(t, err, vikdb.ErrInvalid)
+	}
+	expect(t, len(requests()), 0)
+}
+
+func TestTransactionsTellEmptyValuesFromMissingKeys(t *testing.T) {
+	result := must(connect(t).Txn(ctx, vikdb.Txn{Then: []vikdb.Op{
+		vikdb.OpPut("txn/a", nil), vikdb.OpGet("txn/a"), vikdb.OpGet("txn/b"), vikdb.OpIncrement("txn/c", -2),
+		vikdb.OpDeletePrefix("txn/"),
+	}}))
+	expect(t, must(result.Results[1].Entry()).Version, result.Version)
+	expect(t, failure(result.Results[2].Entry()), vikdb.ErrKeyNotFound)
+	expect(t, []int64{result.Results[3].Number, result.Results[4].Number}, []int64{-2, 2})
+}
+
+func TestAllPagesOfAScanShowOneState(t *testing.T) {
+	db := connect(t)
+	for page := 0; page < 2; page++ {
+		var pairs []vikdb.Pair
+		for number := 0; number < 700; number++ {
+			pairs = append(pairs, vikdb.Pair{Key: fmt.Sprintf("pages/%d%03d", page, number)})
+		}
+		must(db.PutMany(ctx, pairs))
+	}
+	expect(t, keys(db, vikdb.Range{Prefix: "pages/", Reverse: true, Limit: 2}), []string{"pages/1699", "pages/1698"})
+	expect(t, len(keys(db, vikdb.Range{Prefix: "pages/", LatestPages: true})), 1400)
+	count := 0
+	expect(t, db.Scan(ctx, vikdb.Range{Prefix: "pages/"}, func(vikdb.Entry) error {
+		if count++; count == 1 {
+			expect(t, must(db.DeletePrefix(ctx, "pages/")), int64(1400))
+		}
+		return nil
+	}), nil)
+	expect(t, count, 1400)
+}
+
+func TestATouchNeedsTheKeysVersion(t *testing.T) {
+	db := connect(t)
+	version := must(db.Put(ctx, "touched", nil, vikdb.TTL(time.Hour)))
+	expect(t, db.Touch(ctx, "touched", version+1, 3*time.Hour), vikdb.ErrConditionFailed)
+	expect(t, db.Touch(ctx, "touched", version, 3*time.Hour), nil)
+	expect(t, must(db.Get(ctx, "touched")).ExpiresIn > 2*time.Hour, true)
+}
+
+func TestAllAttemptsAtAWriteHaveOneIdempotencyKey(t *testing.T) {
+	overloaded := respond(429, `{"success":false,"code":"overloaded"}`, "Retry-After", "1")
+	url, requests := fakeNode(t, hangUp, respond(502, "proxy"), overloaded, written)
+	began := time.Now()
+	expect(t, must(connect(t, url).Put(ctx, "a", nil)), uint64(7))
+	expect(t, time.Since(began) >= time.Second, true)
+	expect(t, len(requests()), 4)
+	for _, request := range requests() {
+		expect(t, len(request.Header.Get("Idempotency-Key")), 32)
+		expect(t, request.Header.Get("Idempotency-Key"), requests()[0].Header.Get("Idempotency-Key"))
+	}
+}
+
+// net/http would repeat the delete by itself, because its connection has been used before.
+func TestARejectionAfterALostResponseLeavesTheOutcomeUnknown(t *testing.T) {
+	url, _ := fakeNode(t, written, hangUp, respond(403, `{"success":false,"code":"forbidden"}`))
+	db := connect(t, url)
+	must(db.Put(ctx, "a", nil))
+	err := failure(db.Delete(ctx, "a"))
+	expect(t, err, vikdb.ErrForbidden)
+	expect(t, err, vikdb.ErrOutcomeUnknown)
+	expect(t, errors.Is(failure(db.Delete(ctx, "a")), vikdb.ErrOutcomeUnknown), false)
+}
+
+func TestACancelledWriteTellsItsOutcome(t *testing.T) {
+	cancelled, cancel := context.WithCancel(ctx)
+	url, _ := fakeNode(t, func(w http.ResponseWriter, r *http.Request) { cancel(); freeze(w, r) })
+	db := connect(t, url)
+	sent, unsent := failure(db.Put(cancelled, "a", nil)), failure(db.Put(cancelled, "a", nil))
+	expect(t, sent, context.Canceled)
+	expect(t, sent, vikdb.ErrOutcomeUnknown)
+	expect(t, unsent, context.Canceled)
+	expect(t, errors.Is(unsent, vikdb.ErrOutcomeUnknown), false)
+}
+
+func TestARedirectLeadsOnlyToEndpoints(t *testing.T) {
+	stranger, strangersRequests := fakeNode(t, written)
+	url, requests := fakeNode(t, respond(307, "", "Location", stranger+"/kv/YQ"), written)
+	other, _ := fakeNode(t, hangUp)
+	must(connect(t, url, other).Put(ctx, "a", nil))
+	expect(t, len(strangersRequests()), 0)
+	expect(t, requests()[1].URL.Query().Get("forward"), "true")
+}
+
+func TestATokenIsNeverSentInClearBesideACA(t *testing.T) {
+	config := vikdb.Config{
+		Endpoints: []string{"http://127.0.0.1:1"}, Token: "app.hunter2",
+		CAFile: "../../Tests/Fixtures/Certificates/authority.pem",
+	}
+	expect(t, failure(vikdb.New(config)), vikdb.ErrInvalid)
+	config.Endpoints = []string{"127.0.0.1:1"}
+	expect(t, fmt.Sprint(must(vikdb.New(config))), "vikdb.Client[https://127.0.0.1:1]")
+	misplaced := failure(vikdb.New(vikdb.Config{TokenFile: config.Token}))
+	expect(t, strings.Contains(fmt.Sprintf("%+v %#v %v", config, config, misplaced), "hunter2"), false)
+}
+
+func TestAWatchResumesAfterTheLastCompleteLine(t *testing.T) {
+	created := `{"type":"created","id":5,"cluster":"c1"}` + "\n"
+	change := func(id int) string { return fmt.Sprintf(`{"type":"change","id":%d,"changes":[{"op":"delete"}]}`, id) }
+	url, requests := fakeNode(t, respond(200, created+change(6)+"\n"+change(7)), respond(200, change(7)+"\n"))
+	var versions []uint64
+	expect(t, connect(t, url).Watch(ctx, "a", vikdb.WatchOptions{}, func(event vikdb.Event) error {
+		if versions = append(versions, event.Position.Version); len(versions) == 2 {
+			return io.EOF
+		}
+		return nil
+	}), io.EOF)
+	expect(t, versions, []uint64{6, 7})
+	query := requests()[1].URL.Query()
+	expect(t, query.Get("since")+"@"+query.Get("cluster"), "6@c1")
+}
+
+func TestALeaseEndsHereWhenItsRenewalsHang(t *testing.T) {
+	url, _ := fakeNode(t, func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/lease" {
+			respond(200, `{"success":true,"id":3}`)(w, r)
+		} else {
+			freeze(w, r)
+		}
+	})
+	lease := must(connect(t, url).NewLease(ctx, time.Second))
+	time.Sleep(800 * time.Millisecond)
+	expect(t, lease.Context().Err(), context.Canceled)
+	expect(t, lease.Err(), vikdb.ErrLost)
+}
+
+func TestCloseLeavesNoGoroutinesAndReleasesNothing(t *testing.T) {
+	db := connect(t)
+	lock := must(db.Lock(ctx, "closed/lock", vikdb.LockOptions{TTL: time.Hour}))
+	must(db.Register(ctx, "closed/service", nil, time.Hour))
+	mirror := must(db.Mirror(ctx, "closed/"))
+	waiter := make(chan error)
+	go func() { waiter <- failure(db.Lock(ctx, "closed/lock", vikdb.LockOptions{TTL: time.Hour})) }()
+	eventually(t, func() bool { return len(keys(db, vikdb.Range{Prefix: ".vikdb/waiters/11:closed/"})) == 1 })
+	db.Close()
+	<-lock.Context().Done()
+	<-mirror.Done()
+	expect(t, <-waiter, vikdb.ErrClosed)
+	expect(t, failure(db.Get(ctx, "a")), vikdb.ErrClosed)
+	eventually(t, func() bool {
+		stacks := make([]byte, 1<<20)
+		return !regexp.MustCompile(`vikdb\.\(|persistConn`).Match(stacks[:runtime.Stack(stacks, true)])
+	})
+	expect(t, failure(connect(t).TryLock(ctx, "closed/lock", vikdb.LockOptions{})), vikdb.ErrLockHeld)
+}
+
+func TestARegistrationLeavesAPermanentKeyAlone(t *testing.T) {
+	db := connect(t)
+	version := must(db.Put(ctx, "permanent", nil))
+	expect(t, failure(db.Register(ctx, "permanent", nil, time.Hour)), vikdb.ErrConditionFailed)
+	expect(t, must(db.Get(ctx, "permanent")).Version, version)
+}
+
+func TestTheQueueIsAsAllClientsAgree(t *testing.T) {
+	var cases struct {
+		Ticket string
+		Names  []struct{ Lock, Prefix string }
+		Queues []struct {
+			Lock          string
+			Before, After []string
+		}
+	}
+	expect(t, json.Unmarshal(must(os.ReadFile("../../Tests/Fixtures/lock-queue.json")), &cases), nil)
+	expect(t, len(cases.Names) > 0 && len(cases.Queues) > 0, true)
+	db, options := connect(t), vikdb.LockOptions{TTL: time.Hour}
+	tickets := func() []string { return keys(db, vikdb.Range{Prefix: ".vikdb/waiters/"}) }
+	for _, name := range cases.Names {
+		must(db.DeletePrefix(ctx, ".vikdb/waiters/"))
+		first, second := must(db.Lock(ctx, name.Lock, options)), make(chan *vikdb.Lock)
+		go func(name string) { second <- must(db.Lock(ctx, name, options)) }(name.Lock)
+		eventually(t, func() bool { return len(tickets()) == 1 })
+		expect(t, regexp.MustCompile("^"+regexp.QuoteMeta(name.Prefix)+cases.Ticket+"$").MatchString(tickets()[0]), true)
+		expect(t, first.Release(), nil)
+		successor := <-second
+		expect(t, tickets(), []string{})
+		expect(t, successor.Fence() > first.Fence(), true)
+		expect(t, successor.Release(), nil)
+	}
+	for _, queue := range cases.Queues {
+		must(db.DeletePrefix(ctx, ".vikdb/waiters/"))
+		for _, ticket := range queue.Before {
+			must(db.Put(ctx, ticket, nil))
+		}
+		lock := must(db.Lock(ctx, queue.Lock, options))
+		sort.Strings(queue.After)
+		expect(t, tickets(), queue.After)
+		expect(t, lock.Release(), nil)
+	}
+}

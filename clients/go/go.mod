@@ -1,0 +1,3 @@
+module vikdb
+
+go 1.19

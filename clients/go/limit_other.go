@@ -1,0 +1,5 @@
+//go:build !unix
+
+package vikdb
+
+func descriptorLimit() int { return 1 << 20 }

@@ -1,0 +1,357 @@
+package vikdb
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"strconv"
+	"strings"
+	"time"
+)
+
+const (
+	maxSilence time.Duration = 3 * time.Second
+	// However short the timeout, a node is not given up for another sooner than this.
+	minSilence time.Duration = 500 * time.Millisecond
+	// A node that was silent this long before a cancellation is not tried first next time. Otherwise a caller with
+	// short deadlines of its own would never get past a frozen node.
+	suspiciousSilence time.Duration = 100 * time.Millisecond
+	forwardingTime    time.Duration = time.Minute
+	// How often to connect again at once, to reach another node behind a load balancer. If that picks at random, it
+	// misses one of three nodes twice in a million searches.
+	maxRedials int = 32
+)
+
+// call is the attempts at one request. Endpoints are tried in turn, with a pause after each round.
+type call struct {
+	client *Client
+	request
+	encodedBody []byte
+	deadline    time.Time
+	// It is nil until the first attempt has its turn, because those ahead may find a failed node.
+	route *route
+	// The idempotency key of all attempts.
+	key     string
+	backoff backoff
+	pause   time.Duration
+	// The positions that have redirected or failed, and those that no longer have the wanted state.
+	tried, gone       map[int]bool
+	failures, redials int
+	isForwarded       bool
+	hasReplacedToken  bool
+	mayBeApplied      bool
+	// What to report if the time runs out. A node's own explanation beats the news that another node is down.
+	reason    string
+	rejection *Error
+}
+
+// send returns a successful response, or an *Error.
+func (c *Client) send(ctx context.Context, r request) (*reply, error) {
+	if r.timeout == 0 {
+		r.timeout = c.timeout
+	}
+	if r.silence == 0 {
+		r.silence = r.timeout / 4
+	}
+	if r.silence = least(r.silence, maxSilence); r.silence < minSilence {
+		r.silence = minSilence
+	}
+	if r.pool == nil {
+		r.pool = c.calls
+	}
+	k := &call{
+		client: c, request: r, key: r.idempotencyKey, deadline: time.Now().Add(r.timeout + r.pollTime),
+		tried: map[int]bool{}, gone: map[int]bool{}, reason: "timed out before the request was sent",
+	}
+	if r.body != nil {
+		var err error
+		if k.encodedBody, err = json.Marshal(r.body); err != nil {
+			return nil, invalid("%v", err)
+		}
+	}
+	if len(k.encodedBody) > maxRequestBytes {
+		return nil, newError("too_large", "the request is larger than %d MiB", maxRequestBytes>>20)
+	}
+	if k.key == "" && r.writesKeys() {
+		k.key = newIdempotencyKey()
+	}
+	for k.awaitTurn(ctx) {
+		if reply, err := k.try(ctx); reply != nil || err != nil {
+			return reply, err
+		}
+	}
+	return nil, k.finalError(ctx)
+}
+
+// awaitTurn takes a slot for the next attempt, unless the call is over.
+func (k *call) awaitTurn(ctx context.Context) bool {
+	if k.pause > 0 {
+		sleep(ctx, least(k.pause, time.Until(k.deadline)))
+		k.pause = 0
+	}
+	if ctx.Err() != nil || k.client.lifetime.Err() != nil || !time.Now().Before(k.deadline) {
+		return false
+	}
+	if k.pool.slots == nil {
+		return true
+	}
+	select {
+	case k.pool.slots <- struct{}{}:
+		return true
+	default:
+	}
+	ctx, cancel := context.WithDeadline(ctx, k.deadline)
+	defer cancel()
+	select {
+	case k.pool.slots <- struct{}{}:
+		return true
+	case <-ctx.Done():
+	case <-k.client.lifetime.Done():
+	}
+	return false
+}
+
+// try makes one attempt. It returns neither a reply nor an error if another should follow.
+func (k *call) try(ctx context.Context) (*reply, error) {
+	if k.route == nil {
+		k.route = k.client.route.Load()
+	}
+	token, began := *k.client.token.text.Load(), time.Now()
+	attempt := k.nextAttempt(token)
+	reply, err := attempt.run(ctx)
+	if k.pool.slots != nil {
+		<-k.pool.slots
+	}
+	if err != nil {
+		return nil, k.fail(ctx, err, attempt.wasSent.Load(), time.Since(began))
+	}
+	if reply.isFromNode() || reply.stream != nil {
+		k.client.hasContact.Store(true)
+	}
+	isDenied := reply.status == http.StatusUnauthorized || reply.status == http.StatusForbidden
+	switch {
+	case reply.status == http.StatusOK && (reply.isFromNode() || k.isStream),
+		reply.status == http.StatusNotModified && k.pollTime > 0:
+		return reply, nil
+	case isDenied && !k.hasReplacedToken && k.client.token.replace(token):
+		k.hasReplacedToken = true
+		return nil, nil
+	case reply.status == http.StatusTemporaryRedirect, reply.Code == "leader_unreachable" && k.couldForward():
+		k.redirect(reply.header.Get("Location"))
+		return nil, nil
+	}
+	return nil, k.reject(ctx, reply)
+}
+
+func (k *call) nextAttempt(token string) *attempt {
+	a := &attempt{
+		request: &k.request, route: k.route, url: k.endpoint() + k.target, header: http.Header{"User-Agent": nil},
+		body: k.encodedBody, silence: k.silence + k.pollTime, deadline: k.deadline,
+	}
+	for name, values := range k.header {
+		a.header[name] = values
+	}
+	set := func(name, value string, isWanted bool) {
+		if isWanted {
+			a.header[name] = []string{value}
+		}
+	}
+	set("Content-Type", "application/json", k.body != nil)
+	set("Authorization", "Bearer "+token, token != "")
+	set("Vik-Route", k.route.label, k.route.label != "")
+	// In its canonical form, the name would let net/http repeat the request unseen, which would hide its outcome.
+	set("idempotency-key", k.key, k.key != "")
+	if k.writesKeys() {
+		// A single endpoint may be a load balancer.
+		k.isForwarded = len(k.client.endpoints) == 1 || time.Now().Before(*k.client.forwardUntil.Load())
+		a.url = k.endpoint() + withParameter(k.target, "forward", strconv.FormatBool(k.isForwarded))
+	}
+	if !k.canRepeat() {
+		a.silence = k.timeout
+	}
+	return a
+}
+
+// fail handles an attempt without a complete response.
+func (k *call) fail(ctx context.Context, cause error, wasSent bool, took time.Duration) error {
+	k.mayBeApplied = k.mayBeApplied || wasSent && k.isWrite
+	if ctx.Err() != nil {
+		if took >= suspiciousSilence+k.pollTime {
+			k.client.movePast(k.route)
+		}
+		return k.finalError(ctx)
+	}
+	// An attempt that the deadline cut short says less than the one before it.
+	if k.failures == 0 || time.Now().Before(k.deadline) {
+		k.reason = fmt.Sprintf("%s: %v", k.endpoint(), cause)
+	}
+	// The request itself may be slow, wherever it goes.
+	if errors.Is(cause, errSilent) {
+		k.silence *= 2
+	}
+	k.moveOn()
+	if wasSent && !k.canRepeat() {
+		return k.finalError(ctx)
+	}
+	return nil
+}
+
+// reject handles an error response. It returns nil if another attempt may do better.
+func (k *call) reject(ctx context.Context, reply *reply) error {
+	err := reply.toError(k.endpoint())
+	isOpen := k.isWrite && reply.leavesOutcomeOpen()
+	k.mayBeApplied = k.mayBeApplied || isOpen
+	switch {
+	case reply.Code == "gone" && k.readsPast:
+		k.rejection = err
+		return k.searchForState(ctx)
+	case reply.invitesRetry() && (k.canRepeat() || !isOpen):
+		if k.rejection == nil || k.rejection.Code != "gone" {
+			k.rejection = err
+		}
+		if reply.Code == "too_many_idempotency_keys" && !k.mayBeApplied && k.idempotencyKey == "" {
+			k.key = ""
+		} else if reply.status == http.StatusTooManyRequests {
+			seconds, _ := strconv.Atoi(reply.header.Get("Retry-After"))
+			k.pause = least(time.Duration(seconds)*time.Second, k.silence) + k.backoff.next()
+		} else {
+			k.moveOn()
+		}
+		return nil
+	case reply.status >= 500:
+		k.client.movePast(k.route)
+	}
+	err.MayBeApplied = isOpen || k.mayBeApplied && !reply.isVerdict()
+	return err
+}
+
+// searchForState continues after a node has discarded the wanted state, which another node may still have.
+func (k *call) searchForState(ctx context.Context) error {
+	endpoints := len(k.client.endpoints)
+	if endpoints == 1 && (k.redials > 0 || k.client.hasSeveralNodes(ctx)) && k.redial() {
+		return nil
+	}
+	k.gone[k.route.position] = true
+	k.moveOn()
+	// A watch that gives up loses its place, so it waits for the nodes that are down. Other reads do not.
+	if len(k.gone) == endpoints || len(k.tried) == endpoints && !k.isStream {
+		return k.rejection
+	}
+	return nil
+}
+
+func (c *Client) hasSeveralNodes(ctx context.Context) bool {
+	status, err := c.send(ctx, request{method: http.MethodGet, target: "/cluster/status"})
+	return err != nil || len(status.Members) > 1
+}
+
+// redirect goes only to endpoints, so neither the token nor data goes anywhere that the caller did not name.
+func (k *call) redirect(location string) {
+	k.tried[k.route.position] = true
+	position := -1
+	if parts, err := url.Parse(location); err == nil {
+		position = indexOf(k.client.endpoints, parseEndpoint(parts.Scheme+"://"+parts.Host, ""))
+	}
+	switch {
+	case position >= 0 && !k.tried[position]:
+		k.client.calls.transports[k.route.position].CloseIdleConnections()
+		k.route = newRoute(position, k.route.turn, len(k.client.endpoints))
+		k.client.route.Store(k.route)
+	case k.couldForward():
+		until := time.Now().Add(forwardingTime)
+		k.client.forwardUntil.Store(&until)
+	default:
+		k.reason = k.endpoint() + " redirects to a node that has failed or is not an endpoint"
+		if k.isWrite || position >= 0 || !k.redial() {
+			k.moveOn()
+		}
+	}
+}
+
+// redial reports whether to try again at once, for a request that only another node behind the endpoint can serve.
+func (k *call) redial() bool {
+	if k.redials++; k.redials > maxRedials {
+		return false
+	}
+	k.route = k.client.movePast(k.route)
+	return true
+}
+
+func (k *call) moveOn() {
+	k.tried[k.route.position] = true
+	k.route = k.client.movePast(k.route)
+	if k.failures++; k.failures%len(k.client.endpoints) == 0 {
+		k.pause = k.backoff.next()
+	}
+}
+
+func (k *call) endpoint() string   { return k.client.endpoints[k.route.position] }
+func (k *call) canRepeat() bool    { return !k.writesKeys() || k.key != "" }
+func (k *call) couldForward() bool { return k.writesKeys() && !k.isForwarded }
+
+func (k *call) finalError(ctx context.Context) error {
+	err := k.rejection
+	if err == nil {
+		err = newError("unavailable", "%s", k.reason)
+	}
+	if k.client.lifetime.Err() != nil {
+		err = newError("closed", "the client is closed")
+	} else if ctx.Err() != nil {
+		// Only the context's error may match, or the caller could take an earlier response for the result.
+		detail := ""
+		if k.failures > 0 || k.rejection != nil {
+			detail = ", after " + err.Message
+		}
+		err = &Error{Code: "canceled", Message: ctx.Err().Error() + detail, cause: ctx.Err()}
+	}
+	err.MayBeApplied = k.mayBeApplied
+	return err
+}
+
+func (r *reply) invitesRetry() bool {
+	return r.status == http.StatusTooManyRequests || r.status >= 502 && r.status <= 504 ||
+		r.header.Get("Retry-After") != ""
+}
+
+// leavesOutcomeOpen reports whether a write may have been applied. A proxy can give up before the node does.
+func (r *reply) leavesOutcomeOpen() bool {
+	if r.isFromNode() {
+		return r.Outcome == "unknown"
+	}
+	return r.status < 300 || r.status >= 500
+}
+
+// isVerdict reports whether the error comes from the log, so that it also holds for earlier attempts at the write.
+// Any other does not: a proxy, or a node with lower limits, can reject what another node has applied.
+func (r *reply) isVerdict() bool {
+	return r.Replayed || indexOf([]string{"precondition_failed", "lease_not_found", "key_not_found", "conflict"}, r.Code) >= 0
+}
+
+func (r *reply) toError(endpoint string) *Error {
+	err := &Error{Code: r.Code, Message: r.Error, Version: r.Version, Lease: r.Lease}
+	if err.Message == "" {
+		err.Message = fmt.Sprintf("%s sent a response with status %d that is not VikDB's", endpoint, r.status)
+	}
+	switch {
+	case r.invitesRetry() && r.Code != "disk_full":
+		err.Code = "unavailable"
+	case r.Code == "":
+		err.Code = "unexpected_response"
+	}
+	return err
+}
+
+// withParameter sets a parameter of a target's query. A next_path may already have it, with another value.
+func withParameter(target, name, value string) string {
+	path, query, _ := strings.Cut(target, "?")
+	parameters := []string{name + "=" + value}
+	for _, other := range strings.Split(query, "&") {
+		if other != "" && !strings.HasPrefix(other, name+"=") {
+			parameters = append(parameters, other)
+		}
+	}
+	return path + "?" + strings.Join(parameters, "&")
+}

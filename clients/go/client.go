@@ -22,7 +22,7 @@ type Client struct {
 	logger    *log.Logger
 
 	// Renewals and releases have connections of their own, so that other calls cannot cost a lock.
-	calls, upkeep, polls, streams *pool
+	calls, upkeep, polls, queues, streams *pool
 
 	route atomic.Pointer[route]
 	// Until then, followers are asked to forward writes, because their redirects were of no use.
@@ -54,6 +54,7 @@ func New(config Config) (*Client, error) {
 	c.calls = newPool(c.endpoints, dialer, least(64, descriptors/4))
 	c.upkeep = newPool(c.endpoints, dialer, least(32, descriptors/8))
 	c.polls = newPool(c.endpoints, dialer, least(256, descriptors/8))
+	c.queues = newPool(c.endpoints, dialer, least(256, descriptors/8))
 	c.streams = newPool(c.endpoints, dialer, 0)
 	c.route.Store(newRoute(0, 0, len(c.endpoints)))
 	c.forwardUntil.Store(new(time.Time))
@@ -61,7 +62,8 @@ func New(config Config) (*Client, error) {
 	return c, nil
 }
 
-// Close ends all watches and mirrors, cancels the contexts of all locks and leases, and closes the connections.
+// Close ends all watches and mirrors, cancels the contexts of all locks and leases, and closes idle connections.
+// A call that is under way finishes its current attempt.
 //
 // It releases nothing, because work under a lock may still be going on. What you have not released expires.
 func (c *Client) Close() error {
@@ -82,7 +84,7 @@ func (c *Client) String() string { return fmt.Sprintf("vikdb.Client%v", c.endpoi
 func (c *Client) GoString() string { return c.String() }
 
 func (c *Client) closeIdleConnections(position int) {
-	for _, pool := range []*pool{c.calls, c.upkeep, c.polls, c.streams} {
+	for _, pool := range []*pool{c.calls, c.upkeep, c.polls, c.queues, c.streams} {
 		pool.transports[position].CloseIdleConnections()
 	}
 }

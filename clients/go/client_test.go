@@ -271,6 +271,52 @@ func TestALeaseEndsHereWhenItsRenewalsHang(t *testing.T) {
 	expect(t, lease.Err(), vikdb.ErrLost)
 }
 
+func TestReleaseReportsALossThatNobodyHadNoticed(t *testing.T) {
+	granted, gone := respond(200, `{"success":true,"id":3}`), respond(404, `{"success":false,"code":"lease_not_found"}`)
+	url, _ := fakeNode(t, granted, gone)
+	expect(t, must(connect(t, url).NewLease(ctx, time.Hour)).Release(), vikdb.ErrLost)
+	url, _ = fakeNode(t, granted, hangUp, gone)
+	expect(t, must(connect(t, url).NewLease(ctx, time.Hour)).Release(), nil)
+}
+
+func TestAFailedReleaseCanBeRepeated(t *testing.T) {
+	url, requests := fakeNode(t, respond(200, `{"success":true,"id":3}`),
+		respond(403, `{"success":false,"code":"forbidden"}`), respond(200, `{"success":true}`))
+	lease := must(connect(t, url).NewLease(ctx, time.Hour))
+	expect(t, lease.Release(), vikdb.ErrForbidden)
+	expect(t, lease.Release(), nil)
+	expect(t, lease.Release(), nil)
+	expect(t, len(requests()), 3)
+}
+
+func TestALeaderThatLearnsOfItsLossFirstCampaignsAgain(t *testing.T) {
+	db, terms := connect(t), 0
+	expect(t, db.Lead(ctx, "deposed", vikdb.LockOptions{}, func(_ context.Context, lock *vikdb.Lock) error {
+		if terms++; terms > 1 {
+			return nil
+		}
+		must(db.Txn(ctx, vikdb.Txn{Then: []vikdb.Op{vikdb.OpDelete("deposed")}}))
+		return vikdb.ErrConditionFailed
+	}), nil)
+	expect(t, terms, 2)
+}
+
+func TestAFrozenPollDoesNotHideABrokenLock(t *testing.T) {
+	url, _ := fakeNode(t, func(w http.ResponseWriter, r *http.Request) {
+		switch {
+		case r.URL.Query().Has("wait"):
+			freeze(w, r)
+		case r.Method == http.MethodGet:
+			respond(404, `{"success":false,"code":"key_not_found"}`)(w, r)
+		default:
+			respond(200, `{"success":true,"id":3,"succeeded":true,"version":7,"results":[{"op":"put"}]}`)(w, r)
+		}
+	})
+	lock := must(connect(t, url).TryLock(ctx, "broken", vikdb.LockOptions{TTL: 10 * time.Second}))
+	eventually(t, func() bool { return lock.Err() != nil })
+	expect(t, strings.Contains(lock.Err().Error(), "changed or deleted"), true)
+}
+
 func TestCloseLeavesNoGoroutinesAndReleasesNothing(t *testing.T) {
 	db := connect(t)
 	lock := must(db.Lock(ctx, "closed/lock", vikdb.LockOptions{TTL: time.Hour}))

@@ -16,6 +16,8 @@ type Error struct {
 	Version, Lease uint64
 
 	cause error
+	// Whether the node may be answering about what an earlier attempt of the same call has done.
+	followsOpenAttempt bool
 }
 
 var (
@@ -25,6 +27,8 @@ var (
 	ErrKeyNotFound     error = newError("key_not_found", "the key does not exist")
 	ErrConditionFailed error = newError("precondition_failed", "the condition does not hold")
 	ErrLeaseNotFound   error = newError("lease_not_found", "the lease has expired or was revoked")
+	ErrConflict        error = newError("conflict", "the operation does not fit the key's value or lease")
+	ErrTooLarge        error = newError("too_large", "the key, value or request is too large")
 	ErrGone            error = newError("gone", "the cluster no longer has that state or those changes")
 	ErrUnauthorized    error = newError("unauthorized", "the token is missing or invalid")
 	ErrForbidden       error = newError("forbidden", "the token lacks a right")

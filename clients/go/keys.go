@@ -173,7 +173,7 @@ func (c *Client) Increment(ctx context.Context, key string, by int64, opts ...Op
 }
 
 // Touch gives a key a new time to live if it still has this version. Its value and version stay, and watchers see
-// nothing. It fails with ErrKeyNotFound or ErrConditionFailed otherwise.
+// nothing. It fails with ErrKeyNotFound or ErrConditionFailed otherwise, and with ErrConflict if the key has a lease.
 func (c *Client) Touch(ctx context.Context, key string, version uint64, ttl time.Duration) error {
 	_, err := c.Txn(ctx, Txn{Then: []Op{OpTouch(key, version, ttl)}})
 	return err

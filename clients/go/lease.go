@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/http"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -26,6 +27,8 @@ type Lease struct {
 	ttl    time.Duration
 	ctx    context.Context
 	cancel context.CancelFunc
+	// Whether a release has found the lease gone, or has revoked it.
+	isGone atomic.Bool
 
 	mutex sync.Mutex
 	// When the last successful renewal was sent.
@@ -63,8 +66,8 @@ func (c *Client) NewLease(ctx context.Context, ttl time.Duration) (*Lease, error
 // ID is the argument for WithLease.
 func (l *Lease) ID() uint64 { return l.id }
 
-// Context is cancelled when the lease is lost or released, and always before it can expire. Its Err looks at the
-// clock, and so is right even in a process that has just been paused.
+// Context is cancelled when the lease is lost or released, and before it can expire. In a process that has just been
+// paused, only its own Err is right at once, since that looks at the clock. Done and derived contexts follow shortly.
 func (l *Lease) Context() context.Context { return leaseContext{l.ctx, l, l.cancel} }
 
 // leaseContext does not wait for another goroutine to notice that its lease has ended.
@@ -104,13 +107,14 @@ func (l *Lease) Err() error {
 // Release cancels the lease's context, and deletes its keys. It returns ErrLost if the lease was lost before.
 //
 // It takes no context, so that it still works after yours has ended, and it tries for at most five seconds.
+// After a failure you can call it again.
 func (l *Lease) Release() error {
 	return l.release(revocationTime)
 }
 
 func (l *Lease) release(timeout time.Duration) error {
 	earlier := l.Err()
-	if errors.Is(earlier, errReleased) {
+	if l.isGone.Load() {
 		return nil
 	}
 	l.finish(errReleased)
@@ -118,10 +122,20 @@ func (l *Lease) release(timeout time.Duration) error {
 		method: http.MethodDelete, target: "/lease/" + decimal(l.id), isWrite: true, pool: l.client.upkeep,
 		timeout: timeout,
 	})
-	if earlier != nil || errors.Is(err, ErrLeaseNotFound) {
-		return earlier
+	var failure *Error
+	wasGone := errors.As(err, &failure) && errors.Is(err, ErrLeaseNotFound)
+	if err == nil || wasGone {
+		l.isGone.Store(true)
 	}
-	return err
+	switch {
+	case earlier != nil && !errors.Is(earlier, errReleased):
+		return earlier
+	case !wasGone:
+		return err
+	case earlier != nil || failure.followsOpenAttempt:
+		return nil
+	}
+	return l.loss("it has expired or was revoked")
 }
 
 func (l *Lease) loss(reason string) error {

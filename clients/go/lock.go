@@ -31,6 +31,8 @@ const (
 	withdrawalTime time.Duration = time.Second
 )
 
+var errKeyChanged error = newError("lost", "its key was changed or deleted")
+
 // Lock waits for a lock until the context ends. Waiters get it in order of arrival. The context limits only the wait.
 //
 // Once a node has responded to this client, the wait outlasts outages. The token must allow reading and writing name.
@@ -95,7 +97,13 @@ func (c *Client) compete(
 		return nil, err
 	}
 	lock := &Lock{lease, key}
-	c.spawn(lock.guardKey)
+	polling := lease.poller()
+	c.spawn(func() { lock.guardKey(polling) })
+	// A poll at a frozen node would hide a change for too much of a short TTL.
+	if reading := polling; reading.interval < pollTime {
+		reading.pool = nil
+		c.spawn(func() { lock.guardKey(reading) })
+	}
 	return lock, nil
 }
 
@@ -106,8 +114,7 @@ func (l *Lock) Fence() uint64 { return l.key.Version }
 // checked its context, so guard important writes with this, or with a resource that rejects older fences.
 func (l *Lock) IsHeld() Condition { return VersionIs(l.key.Key, Equal, l.key.Version) }
 
-// Context is cancelled when the lock is lost or released, and always before its lease can expire. A lock is also lost
-// if its key is changed or deleted, or may no longer be read.
+// Context is that of the lock's Lease. A lock is also lost if its key is changed or deleted, or may no longer be read.
 func (l *Lock) Context() context.Context { return l.lease.Context() }
 
 // Err is nil while the lock is held. After a loss it is ErrLost, with the reason.
@@ -124,17 +131,17 @@ func (l *Lock) explain(err error) error {
 }
 
 // guardKey ends the lock when its key changes. It ignores outages, in which the lease's renewals fail too.
-func (l *Lock) guardKey() {
+func (l *Lock) guardKey(p poller) {
 	lease, denials := l.lease, 0
 	var pauses backoff
 	for isHeld := sleep(lease.ctx, pollDelay); isHeld; isHeld = lease.ctx.Err() == nil {
-		current, err := lease.client.poll(lease.ctx, l.key, pollSeconds, lease.ttl/10)
+		current, err := p.poll(lease.ctx, l.key, pollTime)
 		if errors.Is(err, ErrForbidden) {
 			denials++
 		}
 		switch {
 		case err == nil && current.Version != l.key.Version:
-			lease.finish(newError("lost", "its key was changed or deleted"))
+			lease.finish(errKeyChanged)
 		case err == nil:
 			denials, pauses = 0, backoff{}
 		case denials >= maxDenials:
@@ -158,6 +165,9 @@ func (c *Client) Lead(
 			return err
 		}
 		err, loss := lock.runAndRelease(ctx, work)
+		if errors.Is(loss, ErrClosed) {
+			return loss
+		}
 		if !errors.Is(loss, ErrLost) || ctx.Err() != nil {
 			return err
 		}
@@ -169,5 +179,11 @@ func (l *Lock) runAndRelease(ctx context.Context, work func(context.Context, *Lo
 	leading, stop := l.lease.client.join(ctx, l.lease.ctx)
 	defer stop()
 	defer func() { release = l.Release() }()
-	return work(leaseContext{leading, l.lease, stop}, l), nil
+	// A write that IsHeld guards can fail before guardKey has heard why.
+	if result = work(leaseContext{leading, l.lease, stop}, l); result != nil {
+		if current, err := l.lease.client.find(leading, l.key.Key); err == nil && current.Version != l.key.Version {
+			l.lease.finish(errKeyChanged)
+		}
+	}
+	return result, nil
 }

@@ -7,25 +7,34 @@ import (
 	"time"
 )
 
-// How many seconds a poll waits. A frozen node delays the news of a change by this much more than its silence.
-const pollSeconds int = 2
+// The longest wait of a poll. A frozen node delays the news of a change by this much more than its silence.
+const pollTime time.Duration = 2 * time.Second
+
+// poller waits for changes of single keys.
+type poller struct {
+	client *Client
+	// While it has no free connection, or if it is nil, a key is only read after the interval.
+	pool              *pool
+	interval, silence time.Duration
+}
+
+// poller is for the keys of this lease, which must be looked at more often the shorter its TTL is.
+func (l *Lease) poller() poller {
+	return poller{client: l.client, pool: l.client.polls, interval: l.ttl / 10, silence: l.ttl / 20}
+}
 
 // poll waits for a while for a key to lose a version, and returns what the key is then. A missing key has version 0.
-//
-// If all connections for that are in use, it only reads the key after the interval.
-func (c *Client) poll(ctx context.Context, known Entry, wait int, interval time.Duration) (Entry, error) {
-	select {
-	case c.polls.slots <- struct{}{}:
-		defer func() { <-c.polls.slots }()
-	default:
-		sleep(ctx, interval)
-		return c.find(ctx, known.Key)
+func (p poller) poll(ctx context.Context, known Entry, wait time.Duration) (Entry, error) {
+	r := request{method: http.MethodGet, target: "?" + options{}.query(), silence: p.silence}
+	if p.takeSlot() {
+		defer func() { <-p.pool.slots }()
+		r.target += "&wait=" + decimal(uint64(wait/time.Second))
+		r.header = http.Header{"If-None-Match": {entityTag(known.Version)}}
+		r.pollTime, r.pool = wait, &pool{transports: p.pool.transports}
+	} else {
+		sleep(ctx, p.interval)
 	}
-	reply, err := c.sendForKey(ctx, known.Key, request{
-		method: http.MethodGet, target: "?" + options{}.query() + "&wait=" + decimal(uint64(wait)),
-		header: http.Header{"If-None-Match": {entityTag(known.Version)}}, pollTime: time.Duration(wait) * time.Second,
-		pool: &pool{transports: c.polls.transports},
-	})
+	reply, err := p.client.sendForKey(ctx, known.Key, r)
 	switch {
 	case errors.Is(err, ErrKeyNotFound):
 		return Entry{Key: known.Key}, nil
@@ -35,4 +44,16 @@ func (c *Client) poll(ctx context.Context, known Entry, wait int, interval time.
 		return known, nil
 	}
 	return reply.entry(known.Key), nil
+}
+
+func (p poller) takeSlot() bool {
+	if p.pool == nil {
+		return false
+	}
+	select {
+	case p.pool.slots <- struct{}{}:
+		return true
+	default:
+		return false
+	}
 }

@@ -70,9 +70,14 @@ func (w *waiter) step(ctx context.Context) (Entry, error) {
 		return holder, w.unlessRejected(ctx, w.join(ctx))
 	}
 	for current := holder; err == nil && current.Version != 0 && current.Version == holder.Version; {
-		current, err = w.client.poll(ctx, holder, pollSeconds, time.Second)
+		current, err = w.poll(ctx, holder, pollTime)
 	}
 	return holder, err
+}
+
+// poll looks often enough, even without a connection of its own, that the others do not take this waiter for dead.
+func (w *waiter) poll(ctx context.Context, known Entry, wait time.Duration) (Entry, error) {
+	return poller{client: w.client, pool: w.client.queues, interval: stallTime / 2}.poll(ctx, known, wait)
 }
 
 // unlessRejected gives up the queue, instead of the lock, if its keys are not accepted.
@@ -117,7 +122,7 @@ func (w *waiter) awaitNearest(ctx context.Context, ahead []Entry) (err error) {
 		}
 	}
 	nearest := ahead[len(ahead)-1]
-	current, err := w.client.poll(ctx, nearest, count, time.Second)
+	current, err := w.poll(ctx, nearest, time.Duration(count)*time.Second)
 	if err != nil || current.Version != nearest.Version {
 		return err
 	}

@@ -117,7 +117,7 @@ func (r *Registration) keepOnLease(ctx context.Context, pauses *backoff) error {
 		}
 		*pauses = backoff{}
 		r.warning.reset()
-		current, err = r.client.poll(ctx, current, pollSeconds, r.lease.ttl/10)
+		current, err = r.lease.poller().poll(ctx, current, pollTime)
 	}
 	return err
 }

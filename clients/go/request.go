@@ -82,6 +82,7 @@ type item struct {
 	Number    int64  `json:"number"`
 	Deleted   int64  `json:"deleted"`
 	Omitted   bool   `json:"omitted"`
+	Reason    string `json:"reason"`
 	Time      string `json:"time"`
 	Token     string `json:"token"`
 }

@@ -224,6 +224,7 @@ func (k *call) reject(ctx context.Context, reply *reply) error {
 	case reply.status >= 500:
 		k.client.movePast(k.route)
 	}
+	err.followsOpenAttempt = k.mayBeApplied
 	err.MayBeApplied = isOpen || k.mayBeApplied && !reply.isVerdict()
 	return err
 }

@@ -22,10 +22,12 @@ type Position struct {
 type Change struct {
 	Entry
 	IsDelete bool
+	// Reason is why a key was deleted: "delete", "expired" or "lease".
+	Reason string
 }
 
 func (i *item) change(version uint64) Change {
-	change := Change{i.entry(string(i.Key)), i.Op == "delete"}
+	change := Change{i.entry(string(i.Key)), i.Op == "delete", i.Reason}
 	change.Version = version
 	return change
 }

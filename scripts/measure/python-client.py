@@ -51,8 +51,6 @@ def main(library: str, name: str, seconds: str) -> None:
         "scan": (lambda: list(db.get_prefix("python/many/") if is_etcd else db.scan("python/many/")), BATCH),
         "lock": (lock, 1),
     }
-    for preparation in ("put", "put-large", "put-many"):
-        works[preparation][0]()
     work, keys = works[name]
     count, start, cpu = 0, time.monotonic(), time.process_time()
     while time.monotonic() - start < float(seconds):

@@ -56,21 +56,25 @@ class Store:
             total += time.clock_gettime(clock.value)
         return total
 
-    def wait_until_idle(self) -> None:
-        """Otherwise the merges that follow one workload would be charged to the next."""
-        def is_idle() -> bool:
+    def wait_until_idle(self) -> float:
+        """Returns the nodes' CPU time as of when they became idle."""
+        deadline = time.monotonic() + 120
+        while time.monotonic() < deadline:
             before = self.node_seconds()
             time.sleep(0.1)
-            return self.node_seconds() - before < 0.01
-
-        self.cluster.wait_for("the end of background work", is_idle, 120)
+            if self.node_seconds() - before < 0.01:
+                return before
+        raise SystemExit("the nodes' background work does not end")
 
     def measure(self, work: Callable[[], tuple[int, float]]) -> Figures:
-        """`work` returns how many items it has handled, and its client's CPU seconds. The figures are per item."""
+        """`work` returns how many items it has handled, and its client's CPU seconds. The figures are per item.
+
+        The flushes and merges that follow the work count too.
+        """
         self.wait_until_idle()
         before, start = self.node_seconds(), time.monotonic()
         items, client = work()
-        elapsed, nodes = time.monotonic() - start, self.node_seconds() - before
+        elapsed, nodes = time.monotonic() - start, self.wait_until_idle() - before
         return {CPU: (nodes + client) / items * 1e6, CLIENT_CPU: client / items * 1e6, RATE: items / elapsed}
 
     def run(self, command: str, until: bytes | None = None) -> tuple[bytes, float]:

@@ -1,6 +1,7 @@
 """The table of `make measure`: each feature through each interface, and the same work for its peer."""
 import contextlib
 import json
+import os
 import pathlib
 import socket
 from collections.abc import Callable
@@ -49,7 +50,7 @@ def command(text: str, items: int = 1, until: str | None = None, before: str = "
     return work
 
 
-def generator(text: str) -> Work:
+def generator(text: str, counts_client: bool = True) -> Work:
     """A shell command that sends requests for $DURATION seconds, and then prints a report like that in load.py."""
     def work(store: Store) -> Figures:
         report = {}
@@ -60,7 +61,7 @@ def generator(text: str) -> Work:
             if report["failed"] or not report["requests"]:
                 raise SystemExit(f"requests failed: {text}")
             # An interpreter reports its own time, which leaves out its start.
-            return report["requests"], report.get("cpu", cpu)
+            return report["requests"], report.get("cpu", cpu) if counts_client else 0
 
         figures = store.measure(run)
         return {CPU: figures[CPU], CLIENT_CPU: figures[CLIENT_CPU], RATE: report["requests"] / report["us"] * 1e6}
@@ -83,7 +84,8 @@ def http(method: str, path: str, body: str = "", connections: int = 32, node: st
             path, body = {lua(path)}, {lua(body) if body else "nil"}"""
         script = f"values = {{{texts}}}\n" + load.script((method, code), HTTP_KEYS)
         pathlib.Path(store.cluster.directory, "requests.lua").write_text(script, encoding="ascii")
-        return generator(f"wrk -t1 -c{connections} -d$DURATION --timeout 30 -s requests.lua http://${node}")(store)
+        wrk = f"wrk -t1 -c{connections} -d$DURATION --timeout 30 -s requests.lua http://${node}"
+        return generator(wrk, counts_client=False)(store)
 
     return work
 
@@ -129,6 +131,11 @@ def fill_for_requests(store: Store) -> None:
     store.write([(b"key%06d" % number, value) for number, value in enumerate(values.mixed(HTTP_KEYS))])
     store.write([(b"folder/%03d" % number, values.yaml()) for number in range(100)])
     store.variables["LEASE"] = json.loads(store.leader.request("POST", "/v3/lease/grant", '{"TTL":3600}'))["ID"]
+
+
+def fill_for_python(store: Store) -> None:
+    store.write([(b"python/many/%d" % number, value) for number, value in enumerate(values.mixed(1000))])
+    store.write([(b"python/small", values.yaml()), (b"python/large", os.urandom(1 << 20))])
 
 
 def fill_for_commands(store: Store) -> None:
@@ -229,8 +236,8 @@ GROUPS = [
         scan("as hex", "binary", "-output hex", "--hex"),
         scan("as JSON", "plain", "-output json", "-w json"),
         *(watch(kind) for kind in ("plain", "yaml", "binary")),
-        Workload("history", command("vikdb history -prefix data/", ALL_KEYS),
-                 command("etcdctl watch --prefix data/ --rev $EMPTY", ALL_KEYS, "data/~end")),
+        Workload("history", command("vikdb history -prefix data/ -output json", ALL_KEYS),
+                 command("etcdctl watch --prefix data/ --rev $EMPTY -w json", ALL_KEYS, encoded(b"data/~end"))),
         Workload("diff", command("vikdb diff -prefix data/ -since $FIRST", ALL_KEYS),
                  command("etcdctl get --prefix data/ --rev $FIRST >old && etcdctl get --prefix data/ >new && "
                          "{ diff -au old new; [ $? = 1 ]; }", ALL_KEYS)),
@@ -240,18 +247,18 @@ GROUPS = [
                  command("vikdb restore saved -data-dir new.d", ALL_KEYS, before="rm -rf new.d; vikdb backup saved"),
                  command("etcdctl snapshot restore saved --data-dir new.d", ALL_KEYS,
                          before="rm -rf new.d; etcdctl snapshot save saved")),
-        Workload("export", command("vikdb export saved", ALL_KEYS, before="vikdb backup saved"),
+        Workload("export", command("vikdb backup - | vikdb export -", ALL_KEYS),
                  command("etcdctl get --prefix data/ -w json", ALL_KEYS)),
         Workload("undo", command("vikdb undo -prefix data/yaml/ -since $(<target) -yes", KIND_KEYS, before=NEXT_TARGET),
                  command('/usr/bin/python3 "$HERE/etcd-undo.py" data/yaml/ $(<target)', KIND_KEYS, before=NEXT_TARGET)),
     ]),
     Group("sync", fill_for_sync, [
         Workload("first, beside import", command("vikdb sync files $$/ -partial", FILES),
-                 command("vikdb import files.jsonl", FILES), is_peer_ours=True),
+                 command("vikdb import files.jsonl", FILES, before="vikdb delete -prefix imported/"), is_peer_ours=True),
         Workload("one changed file", command("vikdb sync files kept/", FILES,
                                              before="vikdb sync files kept/ -partial && echo $$ >files/0/0")),
     ]),
-    Group("Python", fill_for_requests, [
+    Group("Python", fill_for_python, [
         python("scan of 1,000 keys", "scan"),
         python("put", "put"),
         python("get", "get"),

@@ -49,9 +49,10 @@ extension NodeShell {
 
     private static let requestedReportInterval: NodeDuration = .milliseconds(50)
 
-    /// Whether an operator waits only for the other members' results.
+    /// Whether an operator waits only for the other members' results, which are probably about to come.
     private var awaitsOtherChecks: Bool {
         checks.own.run?.isRequested == true && !checks.own.isRunning && checks.summary.result == .running
+            && checkTime.duration(since: checks.own.record.endedAt) < .seconds(2)
     }
 
     private func stepCheck() {

@@ -90,10 +90,14 @@ private struct EventLine: ResponseObject {
         }
     }
 
-    var event: UndoJournal.Event?
+    private var events: [UndoJournal.Event?] = []
+
+    /// Nil for a damaged line.
+    var event: UndoJournal.Event? { events.count == 1 ? events[0] : nil }
 
     mutating func read(_ name: String, from json: inout ResponseReader) throws(VikError) {
         let details: Details = try json.object()
+        let event: UndoJournal.Event?
         switch (name, details.positions, details.version) {
         case ("sending", let positions?, _): event = .sending(positions)
         case ("rejected", let positions?, _): event = .rejected(positions)
@@ -102,5 +106,6 @@ private struct EventLine: ResponseObject {
         case ("reverted", _, _): event = details.path.map { .reverted(by: $0) }
         default: event = nil
         }
+        events.append(event)
     }
 }

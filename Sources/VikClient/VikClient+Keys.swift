@@ -177,7 +177,7 @@ extension VikClient {
     }
 
     /// Stores up to 1,000 keys atomically, and returns the version that they all get. It costs the nodes less than a
-    /// transaction does.
+    /// transaction does. The request may have 8 MiB, and a key that occurs twice gets its last value.
     ///
     /// - Parameter ttl: the time after which the keys are deleted; nil to keep them.
     @discardableResult

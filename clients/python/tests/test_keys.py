@@ -60,6 +60,11 @@ def test_put_many_stores_nothing_beyond_its_limit(db, key):
     assert list(db.scan(key)) == []
 
 
+def test_put_many_does_not_take_a_string_for_a_pair(db):
+    with pytest.raises(TypeError):
+        db.put_many(["ab"])
+
+
 def test_empty_and_large_values_survive(db, key):
     for value in (b"", bytes(range(256)) * 4096):
         db.put(key, value)

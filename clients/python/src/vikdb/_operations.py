@@ -97,10 +97,15 @@ class Operations:
     ) -> int:
         """Stores up to 1,000 keys atomically, and returns the version that they all get. The options are as in `put`.
 
-        It costs the nodes less than a transaction does.
+        It costs the nodes less than a transaction does. The request may have 8 MiB, and a key that occurs twice gets
+        its last value.
         """
         keys, values = [], []
-        for key, value in pairs.items() if isinstance(pairs, Mapping) else pairs:
+        for pair in pairs.items() if isinstance(pairs, Mapping) else pairs:
+            # A string of two characters would unpack too.
+            if not isinstance(pair, (tuple, list)):
+                raise TypeError(f"put_many takes a mapping or (key, value) pairs, not items of {type(pair).__name__}")
+            key, value = pair
             keys.append(arguments.to_base64(arguments.key_bytes(key)))
             values.append(arguments.to_base64(arguments.to_bytes(value, "a value")))
         if not keys:

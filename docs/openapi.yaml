@@ -130,14 +130,16 @@ paths:
         - $ref: "#/components/parameters/At"
         - $ref: "#/components/parameters/Consistency"
         - $ref: "#/components/parameters/MinIndex"
-        - name: wait
+        - &waitParameter
+          name: wait
           in: query
           description: |
             Long-poll timeout in seconds, used with `If-None-Match`. Returns 200 when the version changes, 404 when the
             key is deleted, or 304 on timeout. Without `until`, returns immediately if the header or the key is missing.
             Waiting needs a majority.
           schema: {type: integer, minimum: 1, maximum: 300}
-        - name: until
+        - &untilParameter
+          name: until
           in: query
           description: Waits for a missing key to appear, and returns 404 on timeout. Requires `wait`.
           schema: {type: string, enum: [exists]}
@@ -1197,7 +1199,23 @@ paths:
         A path that ends with an unescaped slash reads all keys with that prefix instead, as one JSON object, for up to
         10,000 keys and 8 MiB. Its `ETag` is a digest and no version, and `until` does not apply. A key or value that is
         not UTF-8 returns 409.
-      parameters: *readKeyParameters
+
+        A value is labelled `application/json` if it is valid JSON and `Accept` names that type. No other type is used.
+      parameters: &readRawParameters
+        - $ref: "#/components/parameters/At"
+        - $ref: "#/components/parameters/Consistency"
+        - $ref: "#/components/parameters/MinIndex"
+        - *waitParameter
+        - *untilParameter
+        - name: format
+          in: query
+          description: |
+            For a folder: returns the list that Prometheus's `http_sd_configs` reads. Each key's value is a target, with
+            the labels `__meta_vikdb_key` and `__meta_vikdb_folder`. A value that is not `HOST:PORT` becomes a target
+            that is always down, with its key as the label `instance`.
+          schema: {type: string, enum: [prometheus]}
+        - $ref: "#/components/parameters/IfMatch"
+        - $ref: "#/components/parameters/IfNoneMatch"
       responses:
         "200":
           description: The value.
@@ -1225,7 +1243,7 @@ paths:
               schema: {type: string, format: binary}
               example: my-value
             application/json:
-              schema: {type: object, additionalProperties: {type: string}}
+              schema: {description: "A folder's object or targets, or a value that is JSON."}
               example: {config/db: pg1, config/mode: live}
         "304": {$ref: "#/components/responses/NotModified"}
         "400": {$ref: "#/components/responses/BadRequest"}
@@ -1246,7 +1264,7 @@ paths:
       operationId: headRaw
       tags: [keys]
       summary: Same as `GET`, without the body
-      parameters: *readKeyParameters
+      parameters: *readRawParameters
       responses:
         "200":
           description: As for `GET`.

@@ -116,6 +116,9 @@ static const vik_document documents[] = {
     {"rows.js", SCRIPT, (text){
 #embed "../../clients/web/rows.js" suffix(, 0)
     }},
+    {"search.js", SCRIPT, (text){
+#embed "../../clients/web/search.js" suffix(, 0)
+    }},
     {"style.css", "text/css; charset=utf-8", (text){
 #embed "../../clients/web/style.css" suffix(, 0)
     }},

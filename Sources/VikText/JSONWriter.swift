@@ -273,6 +273,9 @@ extension ByteBuffer {
             let needsCode = escapesDeceptiveCharacters ? scalar.isDeceptive : scalar < " "
             switch scalar {
             case "\"", "\\": writeMultipleIntegers(UInt8(ascii: "\\"), UInt8(ascii: scalar))
+            case "\n": writeStaticString(#"\n"#)
+            case "\r": writeStaticString(#"\r"#)
+            case "\t": writeStaticString(#"\t"#)
             case _ where needsCode:
                 writeString("\\u" + Hex.encode([UInt8(scalar.value >> 8), UInt8(scalar.value & 0xFF)]))
             default: writeBytes(scalar.utf8)

@@ -1,6 +1,6 @@
 // @ts-check
 import { Failure, credentials, json } from './api.js';
-import { areEqual, escaped } from './bytes.js';
+import { areEqual, comesBefore, escaped } from './bytes.js';
 import { byId, element, notify, warn } from './dom.js';
 import { sentence } from './words.js';
 
@@ -37,6 +37,18 @@ const grants = (kind, wanted) => kind === wanted || (kind === 'history' && wante
 
 /** The first prefix that the token may read, if it names any. */
 export const readablePrefix = () => rights?.find(({ kind }) => grants(kind, 'read'))?.prefix;
+
+/** Prefixes without overlap that hold all keys which the token may read. */
+export function readablePrefixes() {
+    const everything = new Uint8Array();
+    if (may('read', everything)) return [everything];
+    const prefixes = (rights ?? []).filter(({ kind }) => grants(kind, 'read'))
+        .map(({ prefix }) => prefix ?? everything);
+    // In this order, a prefix follows the one that covers it.
+    prefixes.sort((one, other) => comesBefore(one, other) ? -1 : 1);
+    return prefixes.filter((prefix, place) => (
+        !prefixes.slice(0, place).some((earlier) => areEqual(earlier, prefix.subarray(0, earlier.length)))));
+}
 
 /**
  * The page's writes are conditional, so they need both rights.

@@ -11,6 +11,7 @@ import { Editor } from './editor.js';
 import { FolderActions } from './folder.js';
 import { reachOf } from './history-dialog.js';
 import { KeyList } from './keys.js';
+import { Search } from './search.js';
 import { LeaseList } from './leases.js';
 import { addMember, changeMember } from './operations.js';
 import { Picture } from './picture.js';
@@ -48,17 +49,20 @@ const folder = new FolderActions({
         if (areEqual(editor.key, key)) editor.showHistory();
     },
 });
-const leases = new LeaseList(async (key) => {
+const reveal = async (key) => {
     await editor.open(key);
     byId('editor').scrollIntoView({ block: 'nearest' });
     byId('key').focus({ preventScroll: true });
-});
+};
+const leases = new LeaseList(reveal);
+const search = new Search(reveal);
 const changes = new Changes(keys);
 const access = new Access(() => {
     changes.suspend();
     // A link to a key can only be followed once there is a token.
     const linked = editor.key.length === 0 ? currentAddress()?.key : undefined;
     keys.restart();
+    search.clear();
     leases.restart();
     editor.showRights();
     if (linked?.length > 0) editor.open(linked);
@@ -142,5 +146,5 @@ function show(view) {
     byId('copies').textContent = view.copies ? copiesText(view.copies) : '';
     byId('served').textContent = `served by ${status.node_id ?? location.host}`;
     byId('facts').textContent = status.replication
-        ? `term ${whole(status.term)}, ${whole(status.commit_index)} entries committed` : '';
+        ? `term ${whole(status.term)}, version ${whole(status.commit_index)}` : '';
 }

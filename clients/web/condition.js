@@ -33,7 +33,7 @@ function troubleOf(member, view) {
     if (member.status.trouble) return member.status.trouble;
     if (isFull(member)) return 'has a full disk and is rejecting writes';
     if (isCutOff(member, view) && !isExplained) return 'is up but not responding to the leader';
-    if (member.snapshot === undefined && member.lag > farBehind) return `is ${whole(member.lag)} entries behind`;
+    if (member.snapshot === undefined && member.lag > farBehind) return `is ${whole(member.lag)} versions behind`;
     if (member.api_address_shared) return 'advertises the same API address as another member';
     return null;
 }

@@ -119,5 +119,5 @@ async function deleteKeys(prefix) {
         before ??= page.version - 1;
         notify(notice, `Deleting: ${count(deleted, 'key')}…`);
     }
-    return `Deleted ${count(deleted, 'key')}. While history lasts, an undo since ${before} takes this back.`;
+    return `Deleted ${count(deleted, 'key')}. While history lasts, an undo since version ${before} takes this back.`;
 }

@@ -187,4 +187,4 @@ const folderItem = (key) => ({ key, text: 'folder', isFolder: true });
  * The node's paths start at its root, which may be behind a proxy's prefix. The list ignores changes beyond its loaded
  * pages, so the next must show the latest state. If the path has no `pages`, some nodes may still reject that.
  */
-const nextPath = (page) => page.next_path.replace(/^\//, '').replace(/&pages=\d+/, '&pages=latest');
+export const nextPath = (page) => page.next_path.replace(/^\//, '').replace(/&pages=\d+/, '&pages=latest');

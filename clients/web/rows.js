@@ -104,7 +104,7 @@ export class Rows {
         expiry.show(key, state);
         const button = element('button', '', { 'type': 'button', 'data-key': toPath(key), 'tabindex': -1 });
         button.title = history(state);
-        button.append(element('span', escaped(key)), element('span', text), expiry.element);
+        button.append(nameOf(key), element('span', text), expiry.element);
         button.addEventListener('click', () => this.chosen(key, isFolder));
         button.classList.toggle('folder', isFolder);
         this.#showMark(button);
@@ -113,6 +113,13 @@ export class Rows {
         this.#expiries.set(row, expiry);
         return row;
     }
+}
+
+/** The page explains escapes only while it shows a name that has one. */
+export function nameOf(key) {
+    const name = element('span', escaped(key));
+    name.classList.toggle('escaped', name.textContent.includes('\\'));
+    return name;
 }
 
 /** Moves the focus after rows change, without scrolling, since the user may be looking elsewhere. */

@@ -104,6 +104,10 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
         warnings.warn(ofSlowReaderAt: address, at: now)
     }
 
+    func warn(ofHTTP2ClientAt address: SocketAddress?) {
+        warnings.warn(ofHTTP2ClientAt: address, at: now)
+    }
+
     /// Called when a response is sent. Logs the request if it was slow.
     func note(_ timer: RequestTimer, _ method: RequestMethod, _ endpoint: Endpoint, _ status: HTTPStatus) {
         slowRequests?.note(timer, method, endpoint, status)

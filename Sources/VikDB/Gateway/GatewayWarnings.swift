@@ -11,6 +11,7 @@ struct GatewayWarnings {
     /// The leader's address that the last warning was about.
     private var warnedAddress: String?
     private var slowReaders: Reminder<GatewayClock> = Reminder(first: reminderInterval, longest: 60 * reminderInterval)
+    private var http2Clients: Reminder<GatewayClock> = Reminder(first: reminderInterval, longest: 60 * reminderInterval)
 
     init(logger: Logger) {
         self.logger = logger
@@ -25,6 +26,16 @@ struct GatewayWarnings {
             clients cannot be redirected: the API address that the leader announces is none, or leads to this node; \
             start each node with its own -advertise-addr
             """, metadata: ["address": "\(address)"])
+    }
+
+    /// Such a client cannot read the error response, and only times out.
+    mutating func warn(ofHTTP2ClientAt address: SocketAddress?, at now: GatewayInstant) {
+        guard http2Clients.isDue("", at: now) else { return }
+        logger.warning(
+            """
+            a client speaks HTTP/2, probably gRPC as etcdctl and etcd's Go client do, but VikDB serves only HTTP/1.1: \
+            docs/etcd.md lists the clients that work
+            """, metadata: ["address": "\(address?.ipAddress ?? "unknown")"])
     }
 
     /// Logs that a client was disconnected for falling below ``GatewayOptions/minTransferRate``.

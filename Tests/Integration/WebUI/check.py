@@ -29,6 +29,7 @@ import layout
 import leases
 import links
 import pages
+import search
 import tokens
 import undo
 import values
@@ -309,7 +310,7 @@ def tells_of_a_lost_node(page, cluster, images):
     expect("Follower" in page.member("node3"), False)
     # A new leader cannot know how much of the log the lost node has.
     cluster.wait_for_leader().request("POST", "/cluster/leader")
-    wait_for("an unknown lag", lambda: "Entries behind\nunknown" in page.member("node3"), PATIENCE)
+    wait_for("an unknown lag", lambda: "Versions behind\nunknown" in page.member("node3"), PATIENCE)
     cluster.start(lost)
     page.wait("#verdict", "Healthy")
 
@@ -365,7 +366,7 @@ def check(options, page, cluster):
     for key, value in entries():
         put(cluster.wait_for_leader(), key.encode(), value.encode())
     report(page, layout.charts_appear_with_the_first_poll, cluster)
-    report(page, layout.measurements_do_not_move_the_keys, cluster)
+    report(page, layout.measurements_do_not_move_the_controls, cluster)
     page.browser.resize(*DESKTOP)
     page.load()
     with Load(cluster.nodes):
@@ -397,9 +398,9 @@ def check(options, page, cluster):
         report(page, survives_its_node, cluster)
         report(page, fits_a_phone, cluster, options.images)
     page.browser.resize(*DESKTOP)
-    for step in cross_site.STEPS + editor.STEPS + pages.STEPS + values.STEPS + undo.STEPS:
+    for step in search.STEPS + cross_site.STEPS + editor.STEPS + pages.STEPS + values.STEPS + undo.STEPS:
         report(page, step, cluster)
-    for prefix in ("editor", "pages", "undo", "values"):
+    for prefix in ("editor", "pages", "search", "undo", "values"):
         target = f"/kv/range?prefix={prefix}/"
         while target:
             target = json.loads(cluster.wait_for_leader().request("DELETE", target)).get("next_path")

@@ -11,13 +11,13 @@ CHARTS_OF_FIRST_POLL = """
     })();
 """
 
-# Each sample gives the elements that match some selectors a text. Returns where the keys begin with each sample.
+# Each sample gives the elements that match some selectors a text. Returns where the leases begin with each sample.
 POSITIONS = """
     return arguments[0].map((sample) => {
         for (const [selector, text] of Object.entries(sample)) {
             for (const field of document.querySelectorAll(selector)) field.textContent = text;
         }
-        return document.querySelector('#keys').offsetTop;
+        return document.querySelector('#leases').offsetTop;
     });
 """
 
@@ -31,7 +31,7 @@ def charts_appear_with_the_first_poll(page, _):
     eventually(count_charts, 5)
 
 
-def measurements_do_not_move_the_keys(page, _):
+def measurements_do_not_move_the_controls(page, _):
     samples = [
         {".values strong": value, ".values [data-field=member]": member, ".member [data-field=lag]": lag}
         for value, member, lag in (("–", "", "0"), ("2 ms", "on n1", "12"), ("12.4 ms", "on " + "node-" * 12, "99,999"))

@@ -188,6 +188,8 @@ def changes_and_forgets_the_token(page, cluster):
     expect(page.texts("#rights li"), [rf"read \xFF, {MARKUP}"])
     page.wait("#list", "odd")
     expect([page.is_seen("#new-key"), page.is_seen(".if-no-edits")], [False, True])
+    page.browser.type("#wanted", "1" + ENTER)
+    page.wait("#find-state", "1 match in 1 key.")
 
     page.browser.click("#change-token")
     enter(page, "odd." + "0" * 64)
@@ -197,7 +199,7 @@ def changes_and_forgets_the_token(page, cluster):
     page.browser.click("#change-token")
     enter(page, create(cluster, "monitor", "metrics"))
     page.wait("#list-state", "This token may not read any keys.")
-    expect(page.count("#list li"), 0)
+    expect(page.count("#list li, #matches li"), 0)
     page.wait_for_charts()
     expect_calm(page)
 

@@ -35,6 +35,30 @@ extension ProcessTests {
                 """#, prints: "{}", #"{"c/":"marker","c/d/e":""}"#, "marker")
         }
 
+        @Test func prometheusGetsATargetForEachKeyAndSeesThoseThatAreNoAddress() throws {
+            try expect(
+                #"""
+                get 's/?format=prometheus'; put s/web/1 10.0.0.7:80; echo '[::1]:81' | put s/2 -file -
+                put 's/"' 'http://secret:80'; put -key-encoding hex 732fff2f31 host:82
+                get 's/?format=prometheus' | jq -r '.[] | [.targets[], .labels[]] | join(" ")'; get s/web/
+                status 's/?format=yaml'; status 's/2?format=prometheus'
+                """#, prints: "[]", #"not-an-address.invalid:99999 s/" s/ s/""#, "[::1]:81 s/2 s/",
+                "10.0.0.7:80 s/web/1 s/web/", "host:82 s/%FF/1 s/%FF/", #"{"s/web/1":"10.0.0.7:80"}"#, "400", "400")
+        }
+
+        @Test func valueIsLabelledAsJSONOnlyIfItIsJSONAndThatIsAskedFor() throws {
+            try expect(
+                #"""
+                put json '{"a": [1]}'; put page '<script>alert(1)</script>'
+                type() { get $1 -H "Accept: $2" -o body -D head -w '%{content_type} '; grep -ci 'nosniff\|^vary: accept' head; }
+                type json application/json; cat body; echo; type json 'text/html, Application/JSON; q=0.5'
+                for types in '*/*' 'application/json;q=0.0' application/json-seq text/html; do type json "$types"; done | uniq
+                type page 'application/json, text/html'
+                get json -H "If-None-Match: $(tag json)" -i | grep -ci ' 304 \|^vary: accept'
+                """#, prints: "application/json 2", #"{"a": [1]}"#, "application/json 2", "application/octet-stream 2",
+                "application/octet-stream 2", "2")
+        }
+
         @Test func tagChangesExactlyWhenTheObjectDoes() throws {
             try expect(
                 #"""

@@ -5,6 +5,15 @@ import VikTestSupport
 
 extension ProcessTests {
     @Suite struct SingleNodeTests {
+        @Test(.needs(.curl)) func clientThatSpeaksOnlyHTTP2IsNamedInTheLogOnce() throws {
+            let node = try SingleNode(flags: ["-http-threads", "1"])
+            defer { extendLifetime(node) }
+            try CommandShell(node).run(
+                "for _ in 1 2 3; do curl -s --http2-prior-knowledge $VIKDB_ENDPOINTS/health; done")
+            try node.process.waitForLine("probably gRPC")
+            #expect(node.process.log.split(separator: "probably gRPC").count == 2)
+        }
+
         @Test func standaloneNodeReportsSingleNodeMode() throws {
             let node = try SingleNode()
             defer { extendLifetime(node) }

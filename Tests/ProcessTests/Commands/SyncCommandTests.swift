@@ -26,6 +26,61 @@ extension ProcessTests {
             #expect(run.output == expected + "\n", "\(run.errors)", sourceLocation: sourceLocation)
         }
 
+        @Test func folderAsAnObjectReadsBackToTheSameKeys() throws {
+            try expect(
+                #"""
+                put c/ marker; put c/.hidden ''; put 'c/"é' 😀; put c/lock x -ttl 1h
+                python3 -c 'print("\ufeff\u202e", *map(chr, range(128)))' | put c/all -file -
+                vikdb scan -prefix c/ -object >c.json 2>errors; grep -v c/all c.json; cat errors
+                vikdb delete c/lock; vikdb scan >before; curl -s $VIKDB_ENDPOINTS/raw/c/ >raw.json
+                sed 's/$/\r/' c.json | iconv -t UTF-16 >windows.json; printf '\357\273\277' | cat - c.json >marked.json
+                for file in c.json raw.json windows.json marked.json; do
+                    put c/.other x; put c/all x; vikdb sync $file c/ -delete >/dev/null; vikdb scan | diff before -
+                    vikdb delete -prefix c/ >/dev/null; vikdb import $file >/dev/null; vikdb scan | diff before -
+                done
+                changes - c/ <c.json
+                """#,
+                prints: #"""
+                    {
+                      "c/": "marker",
+                      "c/\"é": "😀",
+                      "c/.hidden": "",
+                    }
+                    vikdb scan: left out 1 key with a lease or a time to live
+                    exit 0
+                    """#)
+        }
+
+        @Test func objectHasTheDryRunAndTheUndoOfADirectory() throws {
+            try expect(
+                #"""
+                put c/a old; put c/gone x; echo '{"c/b": "2", "c/a": "1"}' >c.json
+                changes c.json c/ -delete -dry-run; status c.json c/ -delete; versions c/; undo out; vikdb scan
+                """#, prints: "update\tc/a\ncreate\tc/b\ndelete\tc/gone\nexit 2\nexit 0\n1\nc/a\told\nc/gone\tx")
+        }
+
+        @Test(arguments: [
+            (#""c/port": 80"#, "the key c/port has a value that is not a string"),
+            (#""c/\u0061": "2""#, "the key c/a appears twice"), (#""port": "80""#, "the key port is outside"),
+            ("\"c/text\": \"one\ntwo\"", "a string has a line break"), ("", "expected a string"),
+        ])
+        func faultInAnObjectIsNamedAndChangesNothing(member: String, cause: String) throws {
+            try expect(
+                """
+                printf '%s\\n' '{"c/a": "1",' \("\(member)}".shellQuoted) >c.json
+                status c.json c/; vikdb import c.json 2>>errors; grep -cF 'c.json, line 2: \(cause)' errors
+                vikdb scan -count
+                """, prints: "exit 5\n2\n0")
+        }
+
+        @Test func objectOfAnotherFolderOrWithoutKeysDeletesNothing() throws {
+            try expect(
+                #"""
+                put c/a 1; echo '{"cd/a": "1"}' | status - c/ -delete; grep -o 'the key .* folder c/' errors
+                vikdb scan -prefix none/ -object | status - c/ -delete; vikdb scan
+                """#, prints: "exit 5\nthe key cd/a is outside the folder c/\nexit 5\nc/a\t1")
+        }
+
         @Test func onlyDifferencesAreWrittenInOneTransactionThatThePrintedUndoTakesBack() throws {
             try expect(
                 #"""

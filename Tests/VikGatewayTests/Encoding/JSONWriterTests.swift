@@ -49,11 +49,11 @@ import VikWire
             json.element("\u{202E}")
         }
         let deceptive = escapesDeceptiveCharacters ? #"\u202e"# : "\u{202E}"
-        #expect(text == #"{"text":"\"\\\u000aé","a\"":"\#(deceptive)"}"#)
+        #expect(text == #"{"text":"\"\\\né","a\"":"\#(deceptive)"}"#)
     }
 
     /// Plain ASCII is copied without a second look, so each of these characters alone must rule that out.
-    @Test(arguments: [("\\", #"\\"#), ("\"", #"\""#), ("\n", #"\u000a"#)])
+    @Test(arguments: [("\\", #"\\"#), ("\"", #"\""#), ("\n", #"\n"#)])
     func oneSpecialCharacterInPlainTextIsEscaped(character: String, escaped: String) {
         let text = JSONWriter.text { $0.field("text", "a" + character + "b") }
         #expect(text == #"{"text":"a\#(escaped)b"}"#)

@@ -218,7 +218,9 @@ final class HTTPConnection: ChannelDuplexHandler {
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
         switch error {
-        case let error as HTTPParserError: malformation = .unparsable(error)
+        case let error as HTTPParserError:
+            if error.isHTTP2Preface { loop.warn(ofHTTP2ClientAt: context.remoteAddress) }
+            malformation = .unparsable(error)
         case let error as SecureChannelError:
             if let client,
                 let omitted = loop.accessLog.admitAuditLine(of: .anonymous, from: client.address, at: loop.now)

@@ -193,6 +193,11 @@ enum UpgradeEffect: Equatable {
     }
 }
 
+extension HTTPParserError {
+    /// The parser pauses for nothing else here, since a request for an upgrade is no error.
+    var isHTTP2Preface: Bool { self == .paused }
+}
+
 extension HTTPFailure {
     /// The error response for a parse error.
     static func unparsable(_ error: HTTPParserError) -> HTTPFailure {

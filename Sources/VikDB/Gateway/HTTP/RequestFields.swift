@@ -23,6 +23,8 @@ package struct RequestFields: Equatable {
     var lastEventID: String?
     /// Whether the client asks for a web page by name, as a browser does when it navigates.
     var acceptsHTML: Bool = false
+    /// Whether it asks for JSON by name.
+    var acceptsJSON: Bool = false
     /// Whether one of etcd's clients wants its watch to end if the node has no leader.
     var requiresLeader: Bool = false
     /// As the client wrote it.
@@ -63,6 +65,7 @@ package struct RequestFields: Equatable {
             case 6 where name.isEqualIgnoringCase("accept"):
                 if text.containsIgnoringCase("text/event-stream") { acceptsEvents = true }
                 if text.containsIgnoringCase("text/html") { acceptsHTML = true }
+                if Self.asksForJSON(text) { acceptsJSON = true }
             case 13 where name.isEqualIgnoringCase("last-event-id"): lastEventID = String(copying: text)
             case 13 where name.isEqualIgnoringCase("authorization"): authorization = authorization == nil ? value : ""
             case 7 where name.isEqualIgnoringCase("upgrade"):
@@ -134,6 +137,25 @@ package struct RequestFields: Equatable {
             }
         }
         return true
+    }
+
+    /// Whether an `Accept` names JSON, and does not rule it out with a weight of 0.
+    private static func asksForJSON(_ list: Span<UInt8>) -> Bool {
+        var start: Int = 0
+        while start < list.count {
+            let end: Int = list.firstOffset(of: UInt8(ascii: ","), from: start) ?? list.count
+            let range: Span<UInt8> = list.extracting(start..<end)
+            if isMediaType(range, "application/json") { return !isRuledOut(range) }
+            start = end + 1
+        }
+        return false
+    }
+
+    private static func isRuledOut(_ range: Span<UInt8>) -> Bool {
+        guard range.firstOffset(of: UInt8(ascii: ";")) != nil else { return false }
+        return String(copying: range).lowercased().filter { $0 != " " }.split(separator: ";").contains { parameter in
+            parameter.hasPrefix("q=") && Double(parameter.dropFirst(2)) == 0
+        }
     }
 
     /// Whether a `Content-Type` is `type`, with any parameters.

@@ -56,6 +56,8 @@ package struct Response {
         indirect case document(Document)
         /// A raw value, read at this applied index.
         case bytes(LogIndex)
+        /// The same, if it is valid JSON and the client has asked for that.
+        case jsonValue(LogIndex)
         /// The JSON object of a folder, read at this applied index.
         case folder(LogIndex)
         /// A backup of the state at this index, or log entries that were read at it.
@@ -98,7 +100,7 @@ package struct Response {
     var isWholeJSON: Bool {
         switch content {
         case .json, .secret: status.hasBody && extent == .whole
-        case .text, .document, .bytes, .folder, .backup, .changes: false
+        case .text, .document, .bytes, .jsonValue, .folder, .backup, .changes: false
         }
     }
 
@@ -167,8 +169,9 @@ package struct Response {
         case .document(let document):
             head.write(string: "Content-Type: \(document.mediaType)\r\nX-Content-Type-Options: nosniff\r\n")
             head.write(string: "Referrer-Policy: no-referrer\r\nContent-Security-Policy: \(Self.pagePolicy)\r\n")
-        case .bytes, .folder:
-            head.write(isFolder ? "Content-Type: application/json\r\n" : "Content-Type: application/octet-stream\r\n")
+        case .bytes, .jsonValue, .folder:
+            let isJSON: Bool = if case .bytes = content { false } else { true }
+            head.write(isJSON ? "Content-Type: application/json\r\n" : "Content-Type: application/octet-stream\r\n")
             // A value may be a web page, which must not run with this server's origin.
             head.write("X-Content-Type-Options: nosniff\r\n")
             head.write("Content-Security-Policy: default-src 'none'; sandbox\r\n")
@@ -188,7 +191,8 @@ package struct Response {
     /// A 304 has these fields too, so that a cache updates the ones that it has stored.
     private func writeFieldsForCaches(to head: inout TextWriter, _ common: CommonFields) {
         switch content {
-        case .bytes(let index), .folder(let index):
+        case .bytes(let index), .jsonValue(let index), .folder(let index):
+            if !isFolder { head.write("Vary: Accept\r\n") }
             head.writeField("Vik-Index", index.rawValue)
             writeExpiration(to: &head)
             head.write(bytes: common.rawBytes)

@@ -117,6 +117,7 @@ final class RequestContext {
     /// See ``RequestFields``.
     let isHTTP10: Bool
     let acceptsEvents: Bool
+    let acceptsJSON: Bool
     let requiresLeader: Bool
     let lastEventID: String?
     let authorization: String?
@@ -139,6 +140,7 @@ final class RequestContext {
         idempotency = fields.idempotency
         isHTTP10 = fields.isHTTP10
         acceptsEvents = fields.acceptsEvents
+        acceptsJSON = fields.acceptsJSON
         requiresLeader = fields.requiresLeader
         lastEventID = fields.lastEventID
         authorization = fields.authorization

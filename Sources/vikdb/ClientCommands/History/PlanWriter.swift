@@ -3,7 +3,7 @@ import VikWire
 
 /// Writes the steps of an undo or a sync, each only if its key is still as the plan found it.
 ///
-/// Callers try a whole plan with ``writeWhole(_:)``, and fall back on ``batches(of:)``.
+/// Callers try a whole plan with ``writeWhole(_:)``, and fall back on ``batches(of:maxKeys:)``.
 struct PlanWriter: Sendable {
     /// A step that has no result yet.
     struct Item: Sendable {
@@ -24,7 +24,7 @@ struct PlanWriter: Sendable {
     }
 
     /// One changed key fails its whole transaction, which is then sent again in halves.
-    private static let keysPerTransaction: Int = 64
+    static let keysPerTransaction: Int = 64
     /// A node may be set to accept less. A transaction that it rejects as too large is divided.
     private static let bytesPerTransaction: Int = 512 << 10
 
@@ -62,14 +62,14 @@ struct PlanWriter: Sendable {
     }
 
     /// Divides items among transactions, in order. An item that exceeds the size limit by itself gets its own.
-    static func batches(of items: [Item]) -> [Batch] {
+    static func batches(of items: [Item], maxKeys: Int = keysPerTransaction) -> [Batch] {
         var batches: [Batch] = []
         var start = 0
         var bytes = 0
         for (position, item) in items.enumerated() {
             let size = item.step.entryBytes
             let keyCount = position - start
-            let isFull = keyCount == keysPerTransaction || bytes + size > bytesPerTransaction
+            let isFull = keyCount == maxKeys || bytes + size > bytesPerTransaction
             if keyCount > 0, isFull {
                 batches.append(items[start..<position])
                 start = position

@@ -1,5 +1,6 @@
 import ArgumentParser
 import FoundationEssentials
+import Glibc
 import NIOCore
 import VikClient
 import VikCommandLine
@@ -18,6 +19,9 @@ struct ScanCommand: RemoteCommand {
 
             -output json prints one object per key, with key and value in Base64, which vikdb import can read. With \
             -key-encoding base64 or hex, any printed key can be passed back to vikdb get or vikdb delete.
+
+            -object prints a folder as one JSON object of text, with a line for each key, which vikdb sync and vikdb \
+            import can read. It leaves out keys with a lease or a time to live.
 
             With -separator, the keys of each subfolder are listed as one line, which has only their common prefix. \
             In JSON it is {"prefix":"<base64>"}.
@@ -70,6 +74,9 @@ struct ScanCommand: RemoteCommand {
     @Flag(name: .both("stale"), help: "Allow stale reads, which need no majority.")
     var stale = false
 
+    @Flag(name: .both("object"), help: "Print the folder that -prefix names as one JSON object.")
+    var isObject: Bool = false
+
     @OptionGroup var keys: KeyFlags
 
     @Option(
@@ -84,7 +91,7 @@ struct ScanCommand: RemoteCommand {
 
     private static let pageKeys = 1_000
 
-    var mayWaitMidLine: Bool { output == .raw }
+    var mayWaitMidLine: Bool { output == .raw || isObject }
 
     func validate() throws {
         if count, limit != nil || keysOnly || reverse {
@@ -96,11 +103,17 @@ struct ScanCommand: RemoteCommand {
         if pages != nil, snapshot || at != nil {
             throw ValidationError("-pages latest cannot be combined with -snapshot or -at")
         }
+        // A sync with -delete would take part of a folder for all of it.
+        if isObject, limit != nil || separator != nil || keysOnly || reverse || count || output != .text {
+            throw ValidationError(
+                "-object cannot be combined with -limit, -separator, -keys-only, -reverse, -count or -output")
+        }
         if separator?.isEmpty == true { throw ValidationError("-separator is empty") }
     }
 
     func run(_ db: VikClient) async throws {
         let scan = try scan(db)
+        if isObject { return try await printObject(scan) }
         if keysOnly, output.encoding != .text {
             StandardError.warn("scan", "-output encodes only values; use -key-encoding for keys")
         }
@@ -112,6 +125,15 @@ struct ScanCommand: RemoteCommand {
             left -= page.count
             if left <= 0 { break }
         }
+    }
+
+    private func printObject(_ scan: VikClient.Scan) async throws {
+        guard try keys.keyEncoding.bytes(of: prefix ?? "").last == SyncPlanner.separator else {
+            throw CommandFailure("-object needs a -prefix that ends with a slash, as in config/", status: EX_USAGE)
+        }
+        var writer = FolderFileWriter()
+        for try await page in scan.pages { try writer.write(page) }
+        try writer.finish()
     }
 
     private func list(_ scan: VikClient.Scan, separatedBy separator: Data) async throws {

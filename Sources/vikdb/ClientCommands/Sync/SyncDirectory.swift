@@ -6,11 +6,12 @@ import VikWire
 
 /// The directory that `vikdb sync` reads. Its files are named by their relative paths, as bytes, since those need not
 /// be UTF-8. Calls block.
-final class SyncDirectory {
+final class SyncDirectory: SyncSource {
     private let path: String
     private let trims: Bool
     /// Files are opened relative to it, so that every path that fits in a key also fits in `PATH_MAX`.
     private let descriptor: Int32
+    let hasHiddenNames: Bool = false
 
     /// - Parameter trims: whether values lose one final line ending.
     init(_ path: String, trims: Bool) throws(CommandFailure) {
@@ -25,8 +26,6 @@ final class SyncDirectory {
     }
 
     /// Lists the files at any depth, and checks that each can become a key.
-    ///
-    /// - Returns: also the files and folders that were skipped because their names begin with a dot.
     func files(prefixBytes: Int) throws(CommandFailure) -> (files: [[UInt8]], hidden: [[UInt8]]) {
         var files: [[UInt8]] = []
         var hidden: [[UInt8]] = []
@@ -81,7 +80,6 @@ final class SyncDirectory {
         return value
     }
 
-    /// Whether both the name and the value of a file are valid UTF-8.
     func isUTF8(_ name: [UInt8]) throws(CommandFailure) -> Bool {
         guard String(validating: name, as: UTF8.self) != nil else { return false }
         return try value(of: name).vikBytes.string != nil

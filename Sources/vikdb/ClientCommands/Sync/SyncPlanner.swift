@@ -22,6 +22,7 @@ struct SyncPlanner {
 
     private let prefix: Data
     private let deletes: Bool
+    private let keepsHiddenKeys: Bool
     /// The files whose keys have not been seen.
     private var unmatched: Set<[UInt8]>
     private var changes: [SyncChange] = []
@@ -29,9 +30,10 @@ struct SyncPlanner {
     /// - Parameters:
     ///   - files: relative paths.
     ///   - deletes: whether keys without a file are deleted.
-    init(prefix: Data, files: [[UInt8]], deletes: Bool) {
+    init(prefix: Data, files: [[UInt8]], deletes: Bool, keepsHiddenKeys: Bool) {
         self.prefix = prefix
         self.deletes = deletes
+        self.keepsHiddenKeys = keepsHiddenKeys
         unmatched = Set(files)
     }
 
@@ -49,14 +51,14 @@ struct SyncPlanner {
         let expires = entry.lease != nil || entry.expiresIn != nil
         let hasFile = unmatched.remove(name) != nil
         guard hasFile else {
-            if deletes, !expires, !Self.isHidden(name) {
+            if deletes, !expires, !(keepsHiddenKeys && Self.isHidden(name)) {
                 changes.append(SyncChange(action: .delete, name: name, version: entry.version))
             }
             return
         }
         guard !expires else {
             throw CommandFailure(
-                "the key \(entry.key) has a lease or a time to live, so nothing was written; remove its file, or "
+                "the key \(entry.key) has a lease or a time to live, so nothing was written; leave it out, or "
                     + "delete the key", status: ClusterStatus.rejected)
         }
         if try value(name) != entry.value.data {

@@ -3,8 +3,11 @@ import VikClient
 
 /// Carries out the plan of a sync. It reads each file when it needs its value.
 struct SyncWriter {
+    /// The first parts are smaller, because the command that takes the sync back is printed only after one of them.
+    private static let keysPerLaterPart: Int = 500
+
     let db: VikClient
-    let directory: SyncDirectory
+    let source: any SyncSource
     let prefix: Data
     let output: SyncOutput
 
@@ -49,7 +52,8 @@ struct SyncWriter {
                     PlanWriter.Item(position: position, step: step, isUncertain: false)
                 }
                 // One at a time, so that the first write to be reported is the earliest.
-                for batch in PlanWriter.batches(of: items) { try await write(batch, of: changes) }
+                let maxKeys: Int = start == 0 ? PlanWriter.keysPerTransaction : Self.keysPerLaterPart
+                for batch in PlanWriter.batches(of: items, maxKeys: maxKeys) { try await write(batch, of: changes) }
             }
         } catch {
             let failure = CommandFailure(error)
@@ -97,7 +101,7 @@ struct SyncWriter {
         var steps: [UndoStep] = []
         var bytes = 0
         while let change = changes.first {
-            let value = change.action == .delete ? nil : try directory.value(of: change.name).vikBytes
+            let value = change.action == .delete ? nil : try source.value(of: change.name).vikBytes
             let step = UndoStep(
                 key: (prefix + change.name).vikBytes, value: value, version: change.version, replaced: nil)
             bytes += step.entryBytes

@@ -16,7 +16,7 @@ struct ImportCommand: RemoteCommand {
 
               vikdb scan -prefix users/ -output json | vikdb import - -endpoints http://other:8080
 
-            The output of consul kv export, and of etcdctl get -w json, is read as it is.
+            It also reads the output of vikdb scan -object, consul kv export and etcdctl get -w json.
 
             Existing keys are overwritten, so an interrupted import can be run again. If an endpoint fails, the import \
             continues with the next one. Keys reported as imported are on disk on a majority of the nodes.

@@ -1,13 +1,17 @@
 import NIOCore
 import VikClientCommands
+import VikWire
 
-/// Reads the keys of `vikdb import` from JSON lines, or from another store's document.
+/// Reads the keys of `vikdb import` from JSON lines, a folder's object, or another store's document.
 struct ImportReader {
     /// This many bytes that are not white space show the format. Any valid line has more, so the first line of a slow
     /// stream is enough.
     private static let bytesForFormat: Int = 16
     /// The format is decided after this many bytes, even if most of them are white space.
     private static let maxStartBytes: Int = 256
+
+    /// Enough for the first slash of any key, even in UTF-16.
+    private static let maxFolderStartBytes: Int = 4 * WireLimits.maxKeyBytes
 
     private let input: InputStream
     /// Nil if the input is JSON lines.
@@ -20,8 +24,32 @@ struct ImportReader {
     init(_ input: InputStream) throws(CommandFailure) {
         self.input = input
         while !isAtEnd, !showsFormat { try readMore() }
+        while !isAtEnd, isFolderFile == nil, pending.count < Self.maxFolderStartBytes { try readMore() }
+        if isFolderFile == true { try convertFolderFile() }
         let start = Array(pending.prefix(Self.maxStartBytes))
         document = DocumentSplitter.Format(start: start).map(DocumentSplitter.init)
+    }
+
+    private var isFolderFile: Bool? { FolderFile.isOne(start: pending.prefix(Self.maxFolderStartBytes)) }
+
+    /// Checks the whole input, and replaces it with the same keys as JSON lines.
+    private mutating func convertFolderFile() throws(CommandFailure) {
+        guard let rest = isAtEnd ? ByteBuffer() : try input.whole(limit: FolderFile.maxBytes - pending.count) else {
+            throw CommandFailure("\(input.path): \(FolderFile.tooLarge)")
+        }
+        let file: FolderFile
+        do {
+            file = try FolderFile(Array(pending) + rest.readableBytesView, path: input.path, in: nil)
+        } catch {
+            // All errors in the input of an import have one exit status.
+            throw CommandFailure(error.sentence)
+        }
+        var lines = ByteBuffer()
+        for (key, value) in file.pairs {
+            key.withUnsafeBytes { key in value.withUnsafeBytes { PairLines.write(key: key, value: $0, into: &lines) } }
+        }
+        pending = ArraySlice(lines.readableBytesView)
+        isAtEnd = true
     }
 
     private var showsFormat: Bool {

@@ -8,14 +8,17 @@ final class FolderHandler: RequestHandler {
     private var parameters = ReadParameters()
     private var wait = LongPoll()
     private var at: HistoryPoint?
+    private var format: FolderFormat = .object
 
     init(prefix: [UInt8], query: Span<UInt8>) throws(HTTPFailure) {
         self.prefix = prefix
-        var names = QueryParameters(ReadParameters.names + ["wait", "at"])
+        var names = QueryParameters(ReadParameters.names + ["wait", "at", "format"])
         while let parameter = try names.next(in: query) {
             switch parameter.name {
             case "wait": try wait.note(parameter)
             case "at": at = try HistoryPoint(parameter)
+            case "format" where parameter.value.span.isEqual(to: "prometheus"): format = .prometheus
+            case "format": throw .malformed("parameter \"format\" is unknown, expected \"prometheus\"")
             default: try parameters.note(parameter)
             }
         }
@@ -34,7 +37,7 @@ final class FolderHandler: RequestHandler {
     }
 
     private func read(_ options: ReadOptions) -> RequestStep {
-        .readFolder(FolderQuery(prefix: prefix, at: at, options: options), then: respond)
+        .readFolder(FolderQuery(prefix: prefix, at: at, options: options, format: format), then: respond)
     }
 
     private func respond(to folder: FolderObject, _ context: RequestContext) throws(HTTPFailure) -> RequestStep {

@@ -6,6 +6,7 @@ struct FolderQuery: Hashable, Sendable {
     let prefix: [UInt8]
     let at: HistoryPoint?
     let options: ReadOptions
+    let format: FolderFormat
 
     /// A page has room for one key too many, and so shows that a folder is too large.
     func page(from start: [UInt8]? = nil, at point: HistoryPoint? = nil, pin: Pin? = nil) -> Query {
@@ -40,7 +41,7 @@ struct FolderScan: Sendable {
     /// Called once, on any thread.
     let finish: @Sendable (FolderOutcome) -> Void
 
-    func start() { read(query.page(), query.options) { add($0, to: FolderEncoder()) } }
+    func start() { read(query.page(), query.options) { add($0, to: FolderEncoder(query.format)) } }
 
     private func add(_ outcome: ReadOutcome, to earlier: FolderEncoder) {
         if case .notServed(let rejection) = outcome { return finish(.notServed(rejection)) }
@@ -54,7 +55,7 @@ struct FolderScan: Sendable {
         }
         guard let next = page.next else { return finish(.served(encoder.finish(at: index))) }
         guard query.at != nil || page.pin != nil else {
-            return read(query.page(pin: .new), .stale) { add($0, to: FolderEncoder()) }
+            return read(query.page(pin: .new), .stale) { add($0, to: FolderEncoder(query.format)) }
         }
         let rest = query.page(from: next, at: .index(index), pin: page.pin.map(Pin.kept))
         read(rest, .stale) { [encoder] in add($0, to: encoder) }

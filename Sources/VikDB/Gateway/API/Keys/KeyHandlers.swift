@@ -139,7 +139,8 @@ final class GetHandler: RequestHandler {
             throw failure
         }
         switch context.preconditions.answer(for: found.version) {
-        case .whole: return .respond(isRaw ? .raw(found, index: index) : .value(found, index: index))
+        case .whole where isRaw: return .respond(.raw(found, index: index, prefersJSON: context.acceptsJSON))
+        case .whole: return .respond(.value(found, index: index))
         case .notModified where wait.hasTimeLeft: return awaitChange(after: index, isFinal: true, context)
         case .notModified: return .respond(.notModified(found, isRaw ? .bytes(index) : .json))
         case .failed: throw context.preconditions.failure(at: found.version)

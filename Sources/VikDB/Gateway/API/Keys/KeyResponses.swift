@@ -45,10 +45,11 @@ extension Response {
         return response
     }
 
-    static func raw(_ value: StoredValue, index: LogIndex) -> Response {
+    /// The body is labelled as JSON or as bytes, and never as a type that a browser would run.
+    static func raw(_ value: StoredValue, index: LogIndex, prefersJSON: Bool) -> Response {
         var response = Response(.ok, bodyCapacity: value.bytes.count)
         response.version = value.version
-        response.content = .bytes(index)
+        response.content = prefersJSON && JSONSyntax.isValid(value.bytes.span) ? .jsonValue(index) : .bytes(index)
         response.expiration = value.expiration
         response.body.writeBytes(value.bytes)
         return response

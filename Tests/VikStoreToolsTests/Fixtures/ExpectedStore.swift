@@ -56,6 +56,8 @@ struct ExpectedStore: Codable, Equatable {
         /// Set only if a transaction has written to an existing key.
         var created: LogIndex?
         var writes: UInt64?
+        /// Set only if the other fields do not imply it.
+        var etcdVersion: UInt64?
         /// Set only for keys that expire.
         var deadline: UInt64?
         var lease: UInt64?
@@ -119,7 +121,8 @@ extension [ExpectedStore.Value] {
             let isPlain = stored.created == stored.version
             var value = ExpectedStore.Value(
                 key: FixtureText.text(key), value: FixtureText.text(stored.bytes), version: stored.version,
-                created: isPlain ? nil : stored.created, writes: isPlain ? nil : stored.writes)
+                created: isPlain ? nil : stored.created, writes: isPlain ? nil : stored.writes,
+                etcdVersion: stored.metadata.explicitEtcdVersion)
             switch stored.expiration {
             case .at(let time): value.deadline = time.rawValue
             case .withLease(let lease): value.lease = lease
@@ -136,7 +139,8 @@ extension [ExpectedStore.Value] {
                 bytes: FixtureText.bytes(item.value), version: item.version, created: item.created,
                 writes: item.writes ?? 1,
                 expiration: item.deadline.map { .at(ClusterTime(rawValue: $0)) }
-                    ?? item.lease.map { .withLease($0) }
+                    ?? item.lease.map { .withLease($0) },
+                etcdVersion: item.etcdVersion
             )
         }
         return result

@@ -151,6 +151,27 @@ enum GoldenSamples {
             ("configuration-fifteen", .configuration(fifteen)),
         ] + messages + ofVersion2 + questions + ofVersion3 + ofVersion4 + ofVersion5 + ofVersion6 + ofVersion7
         + health + ofVersion8 + ofVersion9 + ofVersion10 + ofVersion11 + ofVersion12 + checks + members
+        + ofVersion13
+
+    private static let ofVersion13: [(name: String, value: GoldenValue)] = {
+        let key = Array("key1".utf8)
+        let transaction = Transaction(
+            conditions: [
+                .init(key: key, .number(.etcdVersion, .equal, [1_001])),
+                .init(key: key, end: [], .number(.etcdVersion, .less, [9])),
+            ], then: [.put(key: key, value: [1])])
+        let value = StoredValue(bytes: key, version: 1_002, created: 7, writes: 2, etcdVersion: 8)
+        return [
+            ("entry-etcd-version", .entry(Entry.batch(from: 1_003, term: 7, [Proposal(transaction)])[0])),
+            ("configuration-level-13", .configuration(configuration.raising(to: .safeDefaults))),
+            (
+                "forwarded-reply-etcd-version",
+                .message(
+                    .forwardedReply(
+                        ForwardedReply(id: transfer, outcome: .decided(1_003, Decision(.then), [.value(value)]))))
+            ),
+        ]
+    }()
 
     private static let members: [(name: String, value: GoldenValue)] = [
         ("address-request", .addressRequest(AddressRequest(clusterID: clusterID))),

@@ -62,7 +62,7 @@ extension ProcessTests {
         @Test(arguments: [
             (#""c/port": 80"#, "the key c/port has a value that is not a string"),
             (#""c/\u0061": "2""#, "the key c/a appears twice"), (#""port": "80""#, "the key port is outside"),
-            ("\"c/text\": \"one\ntwo\"", "a string has a line break"), ("", "expected a string"),
+            ("\"c/text\": \"one\ntwo\"", "a string has a line break"), ("", "remove the comma"),
         ])
         func faultInAnObjectIsNamedAndChangesNothing(member: String, cause: String) throws {
             try expect(
@@ -71,6 +71,14 @@ extension ProcessTests {
                 status c.json c/; vikdb import c.json 2>>errors; grep -cF 'c.json, line 2: \(cause)' errors
                 vikdb scan -count
                 """, prints: "exit 5\n2\n0")
+        }
+
+        @Test func importOfAnObjectMakesNoKeyPermanent() throws {
+            try expect(
+                """
+                put c/z x -ttl 1h; echo '{"c/a": "1", "c/z": "2"}' >c.json
+                vikdb import c.json 2>&1 | grep -o 'c/z has a lease or a time to live'; vikdb scan
+                """, prints: "c/z has a lease or a time to live\nc/z\tx")
         }
 
         @Test func objectOfAnotherFolderOrWithoutKeysDeletesNothing() throws {
@@ -204,8 +212,8 @@ extension ProcessTests {
                     exit 64
                     exit 74
                     vikdb sync: missing: No such file or directory
-                    exit 74
-                    vikdb sync: d/01: Not a directory
+                    exit 5
+                    vikdb sync: d/01, line 1: expected "{"; nothing was written
                     exit 74
                     vikdb sync: d/z: a link must lead to a regular file inside the directory
                     exit 74

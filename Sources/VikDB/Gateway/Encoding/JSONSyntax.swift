@@ -1,7 +1,7 @@
 import VikWire
 
-/// Checks a whole text against the grammar of JSON (RFC 8259), which ``JSONParser`` does only for known shapes. It takes
-/// one pass and no recursion, however deeply the text is nested.
+/// Checks a whole text against the grammar of JSON (RFC 8259), which ``JSONParser`` does only for known shapes. It
+/// takes one pass and no recursion, however deeply the text is nested.
 package struct JSONSyntax {
     private struct Invalid: JSONFailure {
         static func malformed(_ message: String) -> Invalid { Invalid() }

@@ -66,7 +66,7 @@ struct UndoJournal {
 }
 
 extension UndoJournal.Event {
-    /// Nil unless the line is an encoded event. Each undo reads all recent journals, for which `JSONDecoder` is too slow.
+    /// Nil unless the line is an encoded event. `JSONDecoder` is too slow, because each undo reads all recent journals.
     init?(line: Data) {
         guard let event = try? EventLine(parsing: ByteBuffer(bytes: line)).event else { return nil }
         self = event

@@ -69,6 +69,9 @@ package struct FolderFile {
         var isAtEnd: Bool = parser.peek(text) == UInt8(ascii: "}")
         if isAtEnd { parser.offset += 1 }
         while !isAtEnd {
+            guard parser.peek(text) != UInt8(ascii: "}") else {
+                throw .malformed("remove the comma after the last key")
+            }
             let key: [UInt8] = try Self.readString(text, &parser)
             func failure(_ cause: String) -> Malformed {
                 Malformed(message: "the key \(KeyEncoding.text.text(of: Data(key.prefix(200)))) \(cause)")

@@ -62,6 +62,7 @@ struct ImportCommand: RemoteCommand {
     func run(_ db: VikClient) async throws {
         let input = try ClusterStatus.local { () throws(CommandFailure) in try InputStream(file) }
         var reader = try ImportReader(input)
+        try await Self.requireNoExpiry(of: reader.folderKeys, in: db)
         var totals = Totals()
         var batch = PairBatch()
         // Nothing is written before the input has shown a value.
@@ -96,6 +97,24 @@ struct ImportCommand: RemoteCommand {
         if reader.isPartial {
             throw CommandFailure(
                 "the input has \"more\":true, so it lacks some of etcd's keys: export them without --limit")
+        }
+    }
+
+    /// `GET /raw/PREFIX/` includes locks and registrations, which importing it would make permanent.
+    private static func requireNoExpiry(of keys: [[UInt8]], in db: VikClient) async throws {
+        let folders: [ArraySlice<UInt8>: [[UInt8]]] = Dictionary(grouping: keys) { key in
+            key.prefix { $0 != UInt8(ascii: "/") }
+        }
+        for keys in folders.values {
+            let sorted: [[UInt8]] = keys.sorted { $0.lexicographicallyPrecedes($1) }
+            let wanted: Set<Data> = Set(keys.map { Data($0) })
+            let scan: VikClient.Scan = db.scan(from: sorted[0], to: sorted[sorted.count - 1] + [0])
+            for try await entry in scan.keysOnly().latestPages() where wanted.contains(entry.key.data) {
+                guard entry.lease != nil || entry.expiresIn != nil else { continue }
+                throw CommandFailure(
+                    "the key \(KeyEncoding.text.text(of: entry.key.data)) has a lease or a time to live, so nothing "
+                        + "was imported; leave it out, as vikdb scan -object does")
+            }
         }
     }
 

@@ -20,6 +20,8 @@ struct ImportReader {
     /// Bytes that have been read but not yet parsed.
     private var pending: ArraySlice<UInt8> = []
     private var isAtEnd = false
+    /// The keys of a folder's object, which cannot say whether they expire. Empty for other inputs.
+    private(set) var folderKeys: [[UInt8]] = []
 
     init(_ input: InputStream) throws(CommandFailure) {
         self.input = input
@@ -44,6 +46,7 @@ struct ImportReader {
             // All errors in the input of an import have one exit status.
             throw CommandFailure(error.sentence)
         }
+        folderKeys = file.pairs.map(\.key)
         var lines = ByteBuffer()
         for (key, value) in file.pairs {
             key.withUnsafeBytes { key in value.withUnsafeBytes { PairLines.write(key: key, value: $0, into: &lines) } }

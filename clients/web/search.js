@@ -35,7 +35,7 @@ export class Search {
         required('find').addEventListener('submit', (event) => {
             event.preventDefault();
             if (field.value.trim() === '') this.clear();
-            else this.#run(comparable(field.value.trim()), inValues.checked);
+            else this.#run(patternFor(field.value.trim()), inValues.checked);
         });
         endButton.addEventListener('click', () => {
             if (this.#current) return this.#end(`Stopped. ${this.#tally()} so far.`);
@@ -52,7 +52,7 @@ export class Search {
     }
 
     /**
-     * @param {string} wanted
+     * @param {RegExp} wanted
      * @param {boolean} searchesValues
      */
     async #run(wanted, searchesValues) {
@@ -83,15 +83,15 @@ export class Search {
 
     /**
      * @param {Item[]} items
-     * @param {string} wanted
+     * @param {RegExp} wanted
      * @returns {boolean} false if there are more matches than are shown
      */
     #add(items, wanted) {
         for (const { key, value = '' } of items) {
             const text = textIn(value);
-            const place = comparable(text).indexOf(wanted);
+            const place = text.search(wanted);
             this.#searched += 1;
-            if (place < 0 && !comparable(textIn(key)).includes(wanted)) continue;
+            if (place < 0 && !wanted.test(textIn(key))) continue;
             if (list.children.length === maxMatches) return false;
             list.append(this.#row(fromBase64(key), place < 0 ? preview(value) : excerpt(text, place)));
         }
@@ -138,14 +138,18 @@ async function* pages(hasValues) {
     }
 }
 
-/** Neither case nor the way in which an accent is encoded matters. */
-const comparable = (/** @type {string} */ text) => text.normalize().toLowerCase();
+/**
+ * Neither case nor the way in which an accent is encoded matters.
+ *
+ * @param {string} text
+ */
+const patternFor = (text) => new RegExp(text.normalize().replace(/[\\^$.*+?()[\]{}|]/g, '\\$&'), 'iu');
 
 /** @param {string} base64 */
 function textIn(base64) {
     const bytes = atob(base64);
     // Most keys and values are ASCII, and need no decoding.
-    return /[\x80-\xff]/.test(bytes) ? decoder.decode(fromBase64(base64)) : bytes;
+    return /[\x80-\xff]/.test(bytes) ? decoder.decode(fromBase64(base64)).normalize() : bytes;
 }
 
 /**
@@ -154,5 +158,7 @@ function textIn(base64) {
  */
 function excerpt(text, place) {
     const start = Math.max(0, place - leadingCharacters);
-    return (start > 0 ? '…' : '') + escaped(utf8(text.normalize().slice(start, start + excerptCharacters)));
+    // The cuts may have split a surrogate pair.
+    const part = text.slice(start, start + excerptCharacters).replace(/\p{Surrogate}/gu, '');
+    return (start > 0 ? '…' : '') + escaped(utf8(part));
 }

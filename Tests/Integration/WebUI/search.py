@@ -21,8 +21,8 @@ def find(page, text, result):
 
 def keys_are_on_the_first_screen_without_a_note_on_escapes(page, _):
     page.load()
-    page.browser.type("#prefix", "flags/" + ENTER)
-    page.wait("#list", "flags/")
+    page.browser.type("#prefix", "config/" + ENTER)
+    page.wait("#list", "config/")
     page.browser.run("scrollTo(0, 0)")
     expect(page.browser.run("return document.querySelector('#list li').getBoundingClientRect().bottom < 600"), True)
     expect(page.is_seen("#escapes"), False)
@@ -42,6 +42,10 @@ def a_search_finds_names_and_on_request_values(page, cluster):
     page.wait("#version", "version")
     expect([page.value("#key"), page.value("#value")], ["search/z/Wareneingäng", "on"])
     page.browser.click("#close")
+    put(node, "search/z/ΟΔΟΣΑ (1)".encode(), ("İ" * 40 + "😀" * 8 + " pincode").encode())
+    expect(find(page, "ΟΔΟΣ", "1 match in")[0], "search/z/ΟΔΟΣΑ (1)")
+    expect(len(find(page, "(1)*", "0 matches in")), 0)
+    expect(find(page, "pincode", "1 match in")[1], "…😀😀😀😀😀 pincode")
     expect(len(find(page, "filler", "The first 200 matches")), 400)
 
 

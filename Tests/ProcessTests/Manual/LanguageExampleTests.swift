@@ -155,7 +155,8 @@ extension ProcessTests {
             let shell = CommandShell(node)
             defer { extendLifetime((node, shell)) }
             let command = try Self.prepare(name, to: shell, at: node.process.apiPort, running: Self.writers[name])
-            let run = try shell.run("\(command) && vikdb scan -keys-only && vikdb scan -output json | grep -c expires_in")
+            let listing = "vikdb scan -keys-only && vikdb scan -output json | grep -c expires_in"
+            let run = try shell.run("env -u VIKDB_ENDPOINTS \(command) && \(listing)")
             #expect(run.output == "false true\n9007199254740993 -1\nbrief\nlimit\n2\n", "\(run.errors)")
         }
 

@@ -17,7 +17,21 @@ info:
     except that a `GET` that takes no parameters ignores them. Configurable limits are shown with their defaults.
 
     The routes of etcd's JSON gateway (`/version` and those under `/v3`) follow etcd's own description, as far as
-    docs/etcd.md says.
+    docs/etcd.md says. These differences are rarely met:
+
+    - A lease `ID` that is negative or at least 2^53 has another id in the native API.
+    - A transaction with nested comparisons, comparisons of leases, `ignore_value` or `ignore_lease` reads its keys
+      first. If other writes interfere 32 times in a row, it fails with code 14.
+    - A transaction is rejected if one of its nested transactions puts a key and another deletes it.
+    - A request to `watch` may have up to 64 messages, and events start only when its body has ended. A watch from too
+      old a revision is cancelled together with the others of its request. So is one with `prev_kv` whose previous
+      values are no longer in history, or exceed 8 MiB in one revision.
+    - `progress_notify` reports every 5 to 10 s. A watch with `Grpc-Metadata-hasleader: true` ends with code 14 once its
+      node has had no majority for 30 s.
+    - A request for a lock without a lease gets one of 60 seconds. If its client leaves just as it gets the lock, the
+      node releases the lock if it can, and otherwise the lock stays until its lease ends.
+    - `kv/compaction` hides older revisions from `/v3`, but frees no space and keeps history.
+    - If a request has several errors, VikDB may report a different one than etcd would.
 
     On every other path:
 
@@ -34,6 +48,22 @@ info:
       accepted only at that address, which also serves the rest of the API.
     - While access tokens are enforced, requests need one with sufficient rights, as docs/security.md says. Admin
       requests then need the right `admin` even on the node's own machine.
+
+    While access tokens are enforced:
+
+    - The probes, `/ui`, `/openapi.yaml`, CORS preflights, and etcd's `/version`, member list and `auth` routes stay open
+      to all. Some of them reveal the members' addresses.
+    - A transaction needs the rights for both `then` and `else`, whichever runs. The rights for a lock's key also let a
+      client wait for that lock.
+    - Only admins, and the access token that granted a lease, can see it, renew it, end it or attach keys. If a lease
+      was granted without an access token, any client can renew it and attach keys to it.
+    - Idempotency keys and pinned states belong to their access token, and not to a later one with the same name.
+    - An admin token cannot delete itself, give up its right `admin`, or drop the secret that it is using.
+
+    Against DNS rebinding, an admin request's `Host` must be `localhost`, an IP address, one of the node's own names or
+    in `-allowed-hosts`. Over plain HTTP, and unless access tokens are enforced, the same goes for every request of a
+    browser: one that has `Accept-Language`, but no `Sec-Fetch-Mode`. A request with `Forwarded`, `X-Forwarded-*`,
+    `X-Real-IP` or `Via` never counts as coming from the node's own machine.
 
     On every connection:
 

@@ -1,4 +1,4 @@
-# A three-node cluster. docs/kubernetes.md has the steps for its secrets, updates, scaling and HTTPS.
+# A three-node cluster. deploy/kubernetes/README.md has the steps for its secrets, updates, scaling and HTTPS.
 
 # For clients: http://vikdb:8080
 apiVersion: v1
@@ -117,7 +117,7 @@ spec:
               exec vikdb -node-id "$name" "$@" "$start" "$members" \
                   -advertise-replication "$name.$domain:8081" -advertise-addr "$name.$domain:8080"
           env:
-            # For a recovery: see docs/kubernetes.md. With JOIN_POD, empty pods never found a cluster, and also ask that
+            # For a recovery: see deploy/kubernetes/README.md. With JOIN_POD, empty pods never found a cluster, and also ask that
             # pod to join. The STOPPED_PODS, separated by commas, run no node.
             - {name: JOIN_POD, value: ""}
             - {name: STOPPED_PODS, value: ""}

@@ -17,8 +17,8 @@ scripts/build/python-tools.sh "$tools" ruff==0.17.8 mypy==2.5.0 deno==2.9.8 h11=
 
 # Uses find rather than git, so that this also works in a source archive.
 list_files() {
-    find .ci Sources Tests clients/swift-example clients/web deploy docs scripts -type f -not -path '*/.build*' \
-        -not -name '*.swift' | grep -vxFf scripts/lint-exempt.txt | sort
+    find .ci Sources Tests clients/swift-example clients/web deploy docs examples scripts -type f \
+        -not -path '*/.build*' -not -name '*.swift' | grep -vxFf scripts/lint-exempt.txt | sort
 }
 
 # Prints the extension of a file or, if it has none, the one that its interpreter implies.

@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
-FOLDERS = ["Sources", "Tests", "clients", "deploy", "docs", "scripts"]
+FOLDERS = ["Sources", "Tests", "clients", "deploy", "docs", "examples", "scripts"]
 # These describe earlier releases, or other packages, or have wrong paths on purpose.
 SKIPPED = ("Tests/Fixtures/", "Tests/VikLintTests/", "clients/swift-example/")
 EXAMPLE_PATHS = ("Sources/hello", "Tests/outages.py")
@@ -51,9 +51,11 @@ def problems(name: str, line: str) -> Iterator[str]:
     for path in BESIDE_SCRIPT.findall(line):
         if not ((ROOT / name).parent / path).exists():
             yield f"there is no {path} beside this script"
+    # The Python client has a folder `examples` of its own.
+    bases = [ROOT, ROOT / "clients/python"] if name.startswith("clients/python/") else [ROOT]
     for path, following in PATH.findall(expanded(line)):
         path = path.rpartition("/")[0] if following in PLACEHOLDERS else path.rstrip(".")
-        if not path.startswith(EXAMPLE_PATHS) and not (ROOT / path).exists():
+        if not path.startswith(EXAMPLE_PATHS) and not any((base / path).exists() for base in bases):
             yield f"there is no {path}"
     for page, heading in HEADING.findall(line):
         if (ROOT / page).exists() and f"# {heading}\n" not in (ROOT / page).read_text(encoding="utf-8"):

@@ -90,7 +90,8 @@ cp deploy/service/sysusers.conf "$prefix/lib/sysusers.d/vikdb.conf"
 cp -r LICENSE {README,CHANGELOG,SECURITY,proto-spec}.md docs deploy/service/vikdb.conf "$prefix/share/doc/vikdb/"
 # The manual links to these by relative paths.
 cp --parents deploy/monitoring/{prometheus.yaml,alerts.yaml,grafana-dashboard.json} deploy/service/*.service \
-    deploy/kubernetes/* clients/examples/* clients/python/{README.md,examples/*.py} Sources/VikClient/VikClient.docc/*.md \
+    deploy/{containers.md,restore-drill.sh} deploy/{kubernetes,proxies}/* examples/* clients/examples/* \
+    clients/go/README.md clients/python/{README.md,examples/*.py} Sources/VikClient/VikClient.docc/*.md \
     "$prefix/share/doc/vikdb/"
 print_licences >"$prefix/share/doc/vikdb/LICENSES-OF-LIBRARIES"
 

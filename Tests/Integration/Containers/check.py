@@ -80,7 +80,7 @@ def compose_starts_and_recovers_a_cluster():
     names.addresses.clear()
     sh("rm -r data2 data3")
     services = compose_services(VIKDB_START="JOIN")
-    commands = "".join(recovery_steps.documented_commands("docs/disaster-recovery.md", "Under Compose"))
+    commands = "".join(recovery_steps.documented_commands("deploy/containers.md", "A lost majority"))
     recovery = re.search(r"docker compose run .*?(node1 .*)", commands)[1].split()
     assert start(*recovery, "-yes-i-lose-what-others-have").process.wait() == 0
     nodes = [start(name) for name in services if name != "secret"]

@@ -1,4 +1,4 @@
-"""Runs the Kubernetes commands of docs/kubernetes.md as they are printed, beside a writer."""
+"""Runs the Kubernetes commands of deploy/kubernetes/README.md as they are printed, beside a writer."""
 
 import contextlib
 import re
@@ -16,7 +16,7 @@ from writer import Writer, request
 
 HERE = Path(__file__).resolve().parent
 CHECKOUT = HERE.parents[2]
-MANUAL = (CHECKOUT / "docs/kubernetes.md").read_text()
+MANUAL = (CHECKOUT / "deploy/kubernetes/README.md").read_text()
 STAND_IN = shlex.join([sys.executable, str(HERE / "commands.py")])
 PRELUDE = f"""set -o pipefail
 docker() {{ {STAND_IN} docker "$@"; }}

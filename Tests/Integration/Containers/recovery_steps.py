@@ -1,4 +1,4 @@
-"""Recovers a cluster of five pods from its fourth, with the commands of docs/kubernetes.md."""
+"""Recovers a cluster of five pods from its fourth, with the commands of deploy/kubernetes/README.md."""
 
 import re
 import textwrap
@@ -21,7 +21,7 @@ def check():
     follow("Scale up")
     cluster.size = 5
     run("admin put key value; kubectl exec vikdb-3 -- vikdb get key -token-file /etc/vikdb/root.token")
-    stop, recover, restart, add = documented_commands("docs/kubernetes.md", "A lost majority")
+    stop, recover, restart, add = documented_commands("deploy/kubernetes/README.md", "A lost majority")
     before = set(cluster.pods)
     run("kubectl delete pvc data-vikdb-{0,1,2,4} --wait=false")
     run(stop)

@@ -124,7 +124,7 @@ WAYS = {
     "`vikdb` alone": lambda nodes: nodes.start(""),
     "`make run`, or the guide on one machine": lambda nodes: nodes.start_guide("localhost"),
     "the Debian package": lambda nodes: nodes.start(f"-config '{ROOT}/deploy/service/vikdb.conf' -data-dir data"),
-    "the guide on several machines": lambda nodes: nodes.start_guide(OWN_ADDRESS),
+    "nodes started by hand on several machines": lambda nodes: nodes.start_guide(OWN_ADDRESS),
     "`-addr 0.0.0.0:8080`": lambda nodes: nodes.start("-addr 0.0.0.0:8080"),
     "a container, at its published port": lambda nodes: nodes.start("", "container=oci"),
     "`vikdb setup`": Deployment.start_setup,

@@ -6,15 +6,15 @@ import Testing
 import VikTestSupport
 
 extension ProcessTests {
-    /// Runs the commands of docs/backups.md, members.md and migrating.md, as written, against a matching cluster.
+    /// Runs the commands of docs/backups.md, members.md and etcd.md, as written, against a matching cluster.
     @Suite(.needs(.curl)) struct BackupAndRecoveryTests {
         /// The page's commands by section.
         private static let sections: [String: String] = {
             var sections: [String: String] = [:]
             var title = ""
             var isCommand = false
-            let page = ["backups", "members", "migrating"].map { TextFile.read(Repository.root + "/docs/\($0).md") }
-                .joined()
+            let page = ["backups", "members", "etcd"].map { TextFile.read(Repository.root + "/docs/\($0).md") }
+                .joined(separator: "\n## \n")
             for line in page.split(separator: "\n", omittingEmptySubsequences: false) {
                 if line.hasPrefix("## ") {
                     title = String(line.dropFirst(3))

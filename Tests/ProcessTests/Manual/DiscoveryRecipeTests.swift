@@ -27,9 +27,13 @@ extension ProcessTests {
         @Test func failingServiceLeavesNginxButAnOutageRemovesNobody() throws {
             let node = try SingleNode()
             let shell = CommandShell(node)
-            let (front, first, second) = (Ports.take(), Ports.take(), Ports.take())
+            let front = Ports.take()
+            let first = Ports.take()
+            let second = Ports.take()
+            let render = Example("render-nginx.sh").text.replacing(":8000", with: ":\(front)")
+            TextFile.write(render, to: shell.path("render-nginx.sh"))
             let script = """
-                \(try Self.block("bash", of: "reloading.md").replacing(":8000", with: ":\(front)"))
+                chmod +x render-nginx.sh
                 instance \(first); instance \(second)
                 \(try Self.block("bash", of: "discovery.md").dropLast()) >reloads &
                 await() { until [ "$(tail -1 reloads | grep -o server | wc -l)" = $1 ]; do sleep 0.1; done; }
@@ -58,7 +62,9 @@ extension ProcessTests {
         @Test func prometheusFollowsRegistrationsOverHTTPSWhileAnInstanceAndTheLeaderDie() throws {
             let apiPorts = (0..<3).map { _ in Ports.take() }
             let peerPorts = (0..<3).map { _ in Ports.take() }
-            let (web, first, second) = (Ports.take(), Ports.take(), Ports.take())
+            let web = Ports.take()
+            let first = Ports.take()
+            let second = Ports.take()
             let shell = CommandShell(endpoints: apiPorts.map { "https://127.0.0.1:\($0)" })
             let configuration = try Self.block("yaml", of: "discovery.md").replacing("10s", with: "200ms")
             TextFile.write("global: {scrape_interval: 1s}\n" + configuration, to: shell.path("template.yml"))

@@ -25,10 +25,6 @@ extension ProcessTests {
         private let shell = CommandShell()
         private let port = Ports.take()
 
-        private func page(_ name: String) -> String {
-            TextFile.read(Repository.root + "/docs/" + name).replacing("localhost:8080", with: "127.0.0.1:\(port)")
-        }
-
         /// Runs a loop until the proxy has given all its responses.
         private func runBehindFaultyProxy(_ command: String) throws -> (output: String, seconds: Double) {
             TextFile.write(Self.faultyProxy, to: shell.path("proxy.py"))
@@ -36,14 +32,8 @@ extension ProcessTests {
             return (TextFile.read(shell.path("printed")), try #require(Double(run.output), "\(run.errors)"))
         }
 
-        private func follow(with program: String, _ file: String) throws -> (output: String, seconds: Double) {
-            let rest = try #require(page("reloading.md").split(separator: "cat >\(file) <<'END'\n").last)
-            TextFile.write(String(rest.split(separator: "\nEND\n")[0]), to: shell.path(file))
-            return try runBehindFaultyProxy("\(program) \(file)")
-        }
-
         private func writeRecipeFunctions(followedBy script: String) {
-            let functions = ManualPage("recipes.md").functions
+            let functions = Example.curlRecipes.functions
             TextFile.write("node=127.0.0.1:\(port)\n" + functions + script, to: shell.path("recipe.sh"))
         }
 
@@ -52,23 +42,19 @@ extension ProcessTests {
             defer { extendLifetime(node) }
             let rejection = try node.process.client().request("GET", "/raw/app/?wait=0").text
             let longestWait = try #require(rejection.firstMatch(of: /seconds from 1 to (\d+)/).flatMap { Int($0.1) })
-            let directive = NginxProxy.documentedRules?.firstMatch(of: /proxy_read_timeout (\d+)s;/)
+            let directive = NginxProxy.documentedRules.firstMatch(of: /proxy_read_timeout (\d+)s;/)
             let timeout = try #require(directive.flatMap { Int($0.1) })
             // The read before the wait may take as long as the default -request-wait.
             #expect(timeout > longestWait + 5)
         }
 
         @Test func curlLoopPausesAndSavesOnlyWholeStates() throws {
-            let run = try follow(with: "sh", "follow.sh")
+            let script = Example("follow-folder.sh").text.replacing("localhost:8080", with: "127.0.0.1:\(port)")
+            TextFile.write(script, to: shell.path("follow.sh"))
+            let run = try runBehindFaultyProxy("sh follow.sh")
             #expect(run.seconds > 4.5)
             #expect(run.output == "{\"app/mode\":\"live\"}\n")
             #expect(TextFile.read(shell.path("state.json")) == "{\"app/mode\":\"live\"}\n")
-        }
-
-        @Test(.needs(.node)) func fetchLoopPausesAndPrintsOnlyNewStates() throws {
-            let run = try follow(with: "node", "follow.mjs")
-            #expect(run.seconds > 4.5)
-            #expect(run.output == "{ 'app/mode': 'live' }\n")
         }
 
         @Test(arguments: ["await_change k", "await_item"]) func failedWaitPauses(call: String) throws {

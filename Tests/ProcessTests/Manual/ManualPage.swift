@@ -16,8 +16,24 @@ struct ManualPage {
         // The first line names the language.
         return String(block.drop { $0 != "\n" })
     }
+}
 
-    /// The definitions of the page's shell functions that have several lines.
+/// A file under `examples`.
+struct Example {
+    static let curlRecipes: Example = .init("curl-recipes.sh")
+
+    let text: String
+
+    init(_ name: String) {
+        text = TextFile.read(Repository.root + "/examples/" + name)
+    }
+
+    /// The lines of a script between its output, which is in comments that begin with "#> ".
+    var steps: [Substring] { text.split(separator: /(?m)(?:^#> .*\n)+/) }
+
+    var output: String { text.matches(of: /(?m)^#> (.*\n)/).map(\.1).joined() }
+
+    /// The definitions of the script's functions that have several lines.
     var functions: String {
         text.matches(of: /(?m)^\w+\(\) \{[^}\n]*\n(?:  .*\n)+\}\n/).map(\.output).joined()
     }

@@ -3,8 +3,8 @@ import Testing
 import VikTestSupport
 
 extension ProcessTests {
-    /// Runs the blocks of docs/recipes.md in order, in one shell, and compares their output with the page.
-    @Suite(.needs(.curl, .git, .jq, .nginx, .node, .pkill)) struct RecipeTests {
+    /// Runs the examples and the blocks of the manual, and compares their output with what they document.
+    @Suite(.needs(.curl, .git, .jq, .nginx, .pkill)) struct RecipeTests {
         private struct Block {
             var script = ""
             var output = ""
@@ -29,12 +29,17 @@ extension ProcessTests {
         }
 
         /// Runs the page's blocks with the API at `port`.
-        private static func run(
-            _ page: Substring = TextFile.read(Repository.root + "/docs/recipes.md")[...], after setUp: String = "",
-            at port: Int
-        ) throws {
+        private static func run(_ page: Substring, after setUp: String = "", at port: Int) throws {
             let blocks = blocks(in: page)
             try #require(blocks.count >= 2)
+            try run(blocks, after: setUp, at: port)
+        }
+
+        private static func runCurlRecipes(at port: Int) throws {
+            try run([Block(script: Example.curlRecipes.text, output: Example.curlRecipes.output)], at: port)
+        }
+
+        private static func run(_ blocks: [Block], after setUp: String = "", at port: Int) throws {
             let directory = TemporaryDirectory()
             defer { extendLifetime(directory) }
             let mark = "-- next"
@@ -64,7 +69,7 @@ extension ProcessTests {
             defer { extendLifetime(cluster) }
             try cluster.start()
             for node in cluster.nodes { try node.waitUntilReady() }
-            try Self.run(at: Self.followersFirst(in: cluster)[node].apiPort)
+            try Self.runCurlRecipes(at: Self.followersFirst(in: cluster)[node].apiPort)
         }
 
         @Test(arguments: nodes) func everyTokenRecipePrintsItsDocumentedOutput(at node: Int) throws {
@@ -80,26 +85,73 @@ extension ProcessTests {
         @Test func everyReloadingRecipePrintsItsDocumentedOutput() throws {
             let node = try SingleNode()
             defer { extendLifetime(node) }
-            let page = TextFile.read(Repository.root + "/docs/reloading.md")
-                .replacing("127.0.0.1:8000", with: "127.0.0.1:\(Ports.take())")
-            try Self.run(page[...], at: node.process.apiPort)
+            try Self.run(TextFile.read(Repository.root + "/docs/reloading.md")[...], at: node.process.apiPort)
         }
 
-        /// Clients reach the cluster only through a proxy, configured as in docs/proxies.md.
+        /// Runs a script beside a copy of an example.
+        private static func run(_ script: String, with example: String) throws -> Finished {
+            let node = try SingleNode()
+            let shell = CommandShell(node)
+            defer { extendLifetime((node, shell)) }
+            let text = Example(example).text.replacing("127.0.0.1:8000", with: "127.0.0.1:\(Ports.take())")
+                .replacing("localhost:8080", with: "127.0.0.1:\(node.process.apiPort)")
+            TextFile.write(text, to: shell.path(example))
+            return try shell.run("chmod +x \(example)\n" + script)
+        }
+
+        @Test func nginxIsReloadedOnceForEachDeploymentAndUndo() throws {
+            let script = """
+                deploy() { vikdb sync site web/ -delete -trim >sync.log; }
+                await() { until [ "$(grep -c loaded reloads)" = "$1" ] && [ -s nginx.pid ]; do sleep 0.1; done; }
+                mkdir site; echo 10.0.0.1:80 >site/a; echo 10.0.0.2:80 >site/b; deploy
+                : >reloads; vikdb watch -state web/ -limit 3 -- ./render-nginx.sh >reloads &
+                await 1; mv site/a site/c; echo 10.0.0.2:81 >site/b; deploy
+                await 2; eval "$(sed -n 's/^To take this back: //p' sync.log) -yes" >/dev/null
+                wait; cat reloads; nginx -p "$PWD" -e error.log -c nginx.conf -s stop
+                """
+            let run = try Self.run(script, with: "render-nginx.sh")
+            let first = "loaded server 10.0.0.1:80; server 10.0.0.2:80;\n"
+            #expect(run.output == first + "loaded server 10.0.0.2:81; server 10.0.0.1:80;\n" + first, "\(run.errors)")
+        }
+
+        @Test func programIsRestartedWithItsVariablesAsText() throws {
+            let script = #"""
+                vikdb put env/GREETING hello >/dev/null
+                vikdb watch -state env/ -limit 2 -- ./restart-with-environment.sh &
+                until [ -s app.log ]; do sleep 0.1; done
+                vikdb put env/GREETING "it's \$HOME" >/dev/null; wait
+                until [ "$(wc -l <app.log)" = 2 ]; do sleep 0.1; done
+                cat app.log; kill "$(cat app.pid)"
+                """#
+            let run = try Self.run(script, with: "restart-with-environment.sh")
+            #expect(run.output == "started with hello\nstarted with it's $HOME\n", "\(run.errors)")
+        }
+
+        @Test func curlLoopPrintsEachNewStateOfAFolder() throws {
+            let script = """
+                timeout 100 ./follow-folder.sh >states &
+                await() { until grep -qs "$1" states; do sleep 0.1; done; }
+                await '{}'; vikdb put app/mode live >/dev/null; await live; kill $!; cat states
+                """
+            let run = try Self.run(script, with: "follow-folder.sh")
+            #expect(run.output == "{}\n{\"app/mode\":\"live\"}\n", "\(run.errors)")
+        }
+
+        /// Clients reach the cluster only through a proxy, configured by deploy/proxies/nginx.conf.
         @Test func everyRecipeWorksBehindAProxy() throws {
             let cluster = ClusterProcess(flags: ["-forward-writes"] + ClusterProcess.stableLeaderFlags)
             try cluster.start()
             for node in cluster.nodes { try node.waitUntilReady() }
             let proxy = try NginxProxy(before: cluster)
             defer { extendLifetime((cluster, proxy)) }
-            try Self.run(at: proxy.port)
+            try Self.runCurlRecipes(at: proxy.port)
         }
 
-        /// Runs a script in `sh`, with the functions of docs/recipes.md.
+        /// Runs a script in `sh`, with the functions of the curl recipes.
         private static func runWithFunctions(_ script: String, at port: Int) throws -> Finished {
             let shell = CommandShell(endpoints: ["127.0.0.1:\(port)"])
             defer { extendLifetime(shell) }
-            let functions = ManualPage("recipes.md").functions
+            let functions = Example.curlRecipes.functions
             TextFile.write("node=127.0.0.1:\(port)\n" + functions + script, to: shell.path("recipe.sh"))
             return try shell.run("timeout 100 sh recipe.sh")
         }
@@ -142,9 +194,9 @@ extension ProcessTests {
 
         @Test(arguments: ["taken by", "empty", "nothing to do", "throttled"])
         func nodeThatIsDownIsNotTakenForAnAnswer(answer: String) throws {
-            let block = try ManualPage("recipes.md").block(containing: "echo \"" + answer)
+            let block = try #require(Example.curlRecipes.steps.first { $0.contains("echo \"" + answer) })
             // Such a loop would wait for the node.
-            let script = block.replacing("until claim;", with: "until true;")
+            let script = String(block).replacing("until claim;", with: "until true;")
             let run = try Self.runWithFunctions(script, at: Ports.take())
             #expect(!run.output.contains(answer) && run.errors.contains("curl: (7)"), "\(run.output)\(run.errors)")
         }
@@ -178,7 +230,8 @@ extension ProcessTests {
 
         /// A block of the manual for a node at `port`, and an archive in the current directory.
         private static func block(containing part: String, of page: String, at port: Int) throws -> String {
-            try ManualPage(page).block(containing: part)
+            let drill = "set -- archive shop/\n" + TextFile.read(Repository.root + "/deploy/restore-drill.sh")
+            return try (page == "restore-drill.sh" ? drill : ManualPage(page).block(containing: part))
                 .replacing("localhost:8080", with: "127.0.0.1:\(port)")
                 .replacing("localhost:8090", with: "127.0.0.1:\(Ports.take())")
                 .replacing("/var/lib/private/vikdb-backup/", with: "")
@@ -187,8 +240,8 @@ extension ProcessTests {
 
         /// The backups are cut short, the directory `site` is no repository, and ssh loses its connection at the end.
         @Test(arguments: [
-            ("backups.md", "vikdb export archive"), ("backups.md", "-data-dir restored"), ("backups.md", "drill.token"),
-            ("migrating.md", "vikdb export backup.vik"), ("reloading.md", "current-release"),
+            ("backups.md", "vikdb export archive"), ("backups.md", "-data-dir restored"), ("restore-drill.sh", ""),
+            ("etcd.md", "vikdb export backup.vik"), ("reloading.md", "current-release"),
             ("disaster-recovery.md", "restore now.vik"), ("disaster-recovery.md", "sudo tar"),
         ])
         func blockFailsAndStoresNothingIfItsSourceFails(page: String, part: String) throws {
@@ -222,7 +275,7 @@ extension ProcessTests {
             let shell = CommandShell(node)
             defer { extendLifetime((node, shell)) }
             try shell.run("vikdb put shop/open yes; vikdb backup archive")
-            let block = try Self.block(containing: "drill.token", of: "backups.md", at: node.process.apiPort)
+            let block = try Self.block(containing: "", of: "restore-drill.sh", at: node.process.apiPort)
             let run = try shell.run(block)
             #expect(run.exit == .code(0) && run.output.hasSuffix("shop/open\tyes\n"), "\(run.output)\(run.errors)")
             #expect(try shell.run("ls -d drill*").output == "")

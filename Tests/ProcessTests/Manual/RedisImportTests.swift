@@ -2,7 +2,7 @@ import Testing
 import VikTestSupport
 
 extension ProcessTests {
-    /// The commands of docs/migrating.md that need another store.
+    /// The examples and the commands of docs/etcd.md that need another store.
     @Suite struct RedisImportTests {
         /// Begins each mimicked program. Its call number `FAILING` gets an error reply, after which `redis-cli` exits
         /// with 0 unless it was given `-e`.
@@ -49,9 +49,9 @@ extension ProcessTests {
 
             """
 
-        private let page = ManualPage("migrating.md")
+        private let page = ManualPage("etcd.md")
 
-        /// Runs a recipe in `sh`, with `mimic` as the other stores' programs.
+        /// Runs a recipe, with `mimic` as the other stores' programs.
         private func run(_ recipe: String, in shell: CommandShell, mimic: String, failing call: Int = 0) throws
             -> Finished
         {
@@ -60,7 +60,7 @@ extension ProcessTests {
             let script = """
                 chmod +x mimic; rm -f calls stored
                 for name in redis-cli etcdctl consul; do ln -sf mimic $name; done
-                PATH=$PWD:$PATH FAILING=\(call) sh recipe.sh
+                PATH=$PWD:$PATH FAILING=\(call) bash recipe.sh
                 """
             return try shell.run(script)
         }
@@ -69,7 +69,7 @@ extension ProcessTests {
             let node = try SingleNode()
             let shell = CommandShell(node)
             defer { extendLifetime((node, shell)) }
-            let recipe = try page.block(containing: "--scan")
+            let recipe = Example("import-from-redis.sh").text
             let result = try run(recipe + "vikdb scan", in: shell, mimic: Self.redis)
             #expect(result.output == "imported 1 keys\n  a key \t a\\u{0}value\\n\n", "\(result.errors)")
             #expect(result.errors.contains("skipped list"), "\(result.errors)")
@@ -79,7 +79,7 @@ extension ProcessTests {
             let node = try SingleNode()
             let shell = CommandShell(node)
             defer { extendLifetime((node, shell)) }
-            let recipe = try page.block(containing: "--scan")
+            let recipe = Example("import-from-redis.sh").text
             for call in 1...6 {
                 let result = try run(recipe, in: shell, mimic: Self.redis, failing: call)
                 #expect(result.exit != .code(0), "call \(call): \(result.output)")
@@ -101,24 +101,24 @@ extension ProcessTests {
         @Test(
             .needs(.jq),
             arguments: [
-                ("etcdctl put", "put --lease l60 -- a <1>\nput --lease 0 -- d  <>\nput --lease 0 -- e <2>\n"),
-                ("-x set", "-x setex a 60 <1>\n-x set d <>\n-x set e <2>\n"),
+                ("etcd", "put --lease l60 -- a <1>\nput --lease 0 -- d  <>\nput --lease 0 -- e <2>\n"),
+                ("redis", "-x setex a 60 <1>\n-x set d <>\n-x set e <2>\n"),
             ])
-        func exportCopiesAllKeysButThoseExpiredOrLeased(command: String, writes: String) throws {
+        func exportCopiesAllKeysButThoseExpiredOrLeased(store: String, writes: String) throws {
             let shell = CommandShell()
             defer { extendLifetime(shell) }
             TextFile.write(Self.export, to: shell.path("keys.ndjson"))
-            let recipe = try page.block(containing: command)
+            let recipe = Example("export-to-\(store).sh").text
             let result = try run(recipe, in: shell, mimic: Self.target)
             #expect(result.exit == .code(0), "\(result.errors)")
             #expect(TextFile.read(shell.path("stored")) == writes)
         }
 
-        @Test(.needs(.jq), arguments: ["etcdctl put", "-x set"])
-        func exportFailsIfItCannotCopyEveryKey(command: String) throws {
+        @Test(.needs(.jq), arguments: ["etcd", "redis"])
+        func exportFailsIfItCannotCopyEveryKey(store: String) throws {
             let shell = CommandShell()
             defer { extendLifetime(shell) }
-            let recipe = try page.block(containing: command)
+            let recipe = Example("export-to-\(store).sh").text
             TextFile.write(Self.export, to: shell.path("keys.ndjson"))
             for call in 1...3 {
                 let result = try run(recipe, in: shell, mimic: Self.target, failing: call)

@@ -2,7 +2,7 @@ import Glibc
 import Testing
 import VikTestSupport
 
-/// nginx in front of a cluster, configured as in docs/proxies.md. Thread-safe.
+/// nginx in front of a cluster, configured by deploy/proxies/nginx.conf. Thread-safe.
 final class NginxProxy: Sendable {
     let port: Int
     private let directory = TemporaryDirectory()
@@ -10,7 +10,7 @@ final class NginxProxy: Sendable {
 
     /// Returns once a node responds through the proxy.
     init(before cluster: ClusterProcess) throws {
-        var rules = try #require(Self.documentedRules)
+        var rules = Self.documentedRules
         for (place, node) in cluster.nodes.enumerated() {
             rules = rules.replacing("10.0.0.\(place + 1):8080", with: "127.0.0.1:\(node.apiPort)")
         }
@@ -43,10 +43,7 @@ final class NginxProxy: Sendable {
         _ = try? process.wait()
     }
 
-    static var documentedRules: String? {
-        let page = TextFile.read(Repository.root + "/docs/proxies.md")
-        return page.split(separator: "```nginx\n").last?.split(separator: "\n```").first.map(String.init)
-    }
+    static let documentedRules: String = TextFile.read(Repository.root + "/deploy/proxies/nginx.conf")
 
     func client() -> HTTPClient { HTTPClient(port: port) }
 

@@ -46,7 +46,7 @@ package struct SourceTree {
         let root = URL(filePath: #filePath).deletingLastPathComponent().appending(path: "../../..").standardized
         let files = FileManager.default
         var paths = try files.contentsOfDirectory(atPath: root.path)
-        for folder in ["Sources", "Tests", "clients", "deploy", "docs", "scripts"] {
+        for folder in ["Sources", "Tests", "clients", "deploy", "docs", "examples", "scripts"] {
             paths += try files.subpathsOfDirectory(atPath: root.appending(path: folder).path).map { "\(folder)/\($0)" }
         }
         let texts = paths.filter { $0.hasSuffix(".swift") || $0.hasSuffix(".md") }.sorted()

@@ -2,7 +2,6 @@
 
 import contextlib
 import random
-import re
 import select
 import socket
 import socketserver
@@ -24,8 +23,7 @@ def nginx(cluster, directory, first=None):
     """Configured as in the manual. Yields its address. A client's first attempts go to the node `first`."""
     if subprocess.run("nginx -e stderr -v", shell=True, capture_output=True).returncode != 0:
         pytest.skip("needs nginx 1.20 or later")
-    page = (REPOSITORY / "docs/proxies.md").read_text(encoding="utf-8")
-    (rules,) = re.findall(r"```nginx\n(.*?)```", page, re.DOTALL)
+    rules = (REPOSITORY / "deploy/proxies/nginx.conf").read_text(encoding="utf-8")
     urls = deque(endpoints_from(cluster, first or cluster.nodes[0]))
     urls.rotate(_first_turn() % len(urls))
     for number, url in enumerate(urls, start=1):

@@ -1,11 +1,9 @@
-# Recipes
-
-Run these blocks in order, in one shell, against any node of the `make run` cluster. Each is followed by its output.
-
-To stay short, they ask one node and set no timeout, so they hang while that node is frozen. A function that can answer
-"no", as for a missing key or an empty queue, does so with status 1, and returns 2 if a request fails.
-
-```bash
+#!/bin/sh
+# Counters, locks, queues and more with curl. Run this script in an empty directory, against the cluster of `make run`
+# and with `vikdb` on the PATH. Lines that begin with "#>" show what it prints.
+#
+# To stay short, the functions ask one node and set no timeout, so they hang while that node is frozen. A function that
+# can answer "no", as for a missing key or an empty queue, does so with status 1, and returns 2 if a request fails.
 node=http://localhost:8080
 
 # prints the value and saves its version in ./etag
@@ -27,17 +25,11 @@ write_key() {
 write_key greeting hello 'If-None-Match: *'; echo
 write_key greeting goodbye 'If-None-Match: *'; echo
 read_key greeting; echo
-```
+#> 200
+#> 412
+#> hello
 
-```text
-200
-412
-hello
-```
-
-## Counters
-
-```bash
+### Counters
 increment() {   # increment KEY [PARAMETER] prints the new number
   reply=$(curl -fsS -X POST "$node/raw/$1?increment=1${2:+&$2}") || return 2
   echo "$reply" | sed 's/.*"number":\([-0-9]*\).*/\1/'
@@ -45,52 +37,34 @@ increment() {   # increment KEY [PARAMETER] prints the new number
 
 increment visits
 increment visits
-```
+#> 1
+#> 2
 
-```text
-1
-2
-```
+### Compare and swap
 
-## Compare and swap
-
-The second write below gets 412, because the first has changed the key's version. A real program would then read the key
-again, and retry.
-
-```bash
+# The second write below gets 412, because the first has changed the key's version. A real program would then read the
+# key again, and retry.
 old=$(read_key greeting)
 write_key greeting "$old, world" "If-Match: $(cat etag)"; echo
 write_key greeting "$old, moon" "If-Match: $(cat etag)"; echo
-```
+#> 200
+#> 412
 
-```text
-200
-412
-```
+### Exactly-once writes
 
-## Exactly-once writes
-
-The function `once` retries a request with the same idempotency key, so that it takes effect
-[exactly once](http-api.md#exactly-once). Use it in place of `curl` for a counter that must be exact.
-
-```bash
+# The function `once` retries a request with the same idempotency key, so that it takes effect exactly once. Use it in
+# place of `curl` for a counter that must be exact.
 once() {
   key=$(od -An -N16 -tx1 /dev/urandom | tr -d ' ')
   curl --retry 20 --retry-delay 1 --retry-all-errors -H "Idempotency-Key: $key" "$@"
 }
 
 once -s -X PUT "$node/raw/orders/7" -d paid -o answer -w '%{http_code}'; echo
-```
+#> 200
 
-```text
-200
-```
+### A lock
 
-## A lock
-
-Creating the key acquires the lock. Its version is the [fencing token](applications.md#locks).
-
-```bash
+# Creating the key acquires the lock. Its version is the fencing token.
 create_key() {   # create_key KEY VALUE [PARAMETER]
   code=$(write_key "$1" "$2" 'If-None-Match: *' "$3") || return 2
   [ "$code" = 412 ] && return 1
@@ -107,18 +81,12 @@ token=$(lock backup me) && echo "mine"
 lock backup you; [ $? = 1 ] && echo "taken by $(read_key locks/backup)"
 unlock backup "$token"; echo
 lock backup you >/dev/null && echo "yours"
-```
+#> mine
+#> taken by me
+#> 200
+#> yours
 
-```text
-mine
-taken by me
-200
-yours
-```
-
-To wait for a lock, long-poll its key:
-
-```bash
+# To wait for a lock, long-poll its key:
 await_change() {
   sleep 1   # the requests may fail at once, and the caller must not spin
   read_key "$1" >/dev/null && curl -s -o answer -H "If-None-Match: $(cat etag)" "$node/raw/$1?wait=30"
@@ -127,17 +95,11 @@ await_change() {
 read_key locks/backup >/dev/null; token=$(tr -d '"' <etag)
 (sleep 2; unlock backup "$token" >/dev/null) &
 until lock backup me >/dev/null; do await_change locks/backup; done; echo "mine again"
-```
+#> mine again
 
-```text
-mine again
-```
-
-A [lease](http-api.md#leases) releases the lock if its holder crashes. The holder must renew it while it works, and stop
-before it can expire even if a renewal hangs. `vikdb lock` does both. These functions only show the requests: without a
-fencing token they are not safe.
-
-```bash
+# A lease releases the lock if its holder crashes. The holder must renew it while it works, and stop before it can
+# expire even if a renewal hangs. `vikdb lock` does both. These functions only show the requests: without a fencing
+# token they are not safe.
 grant() {   # grant SECONDS prints the lease id
   reply=$(curl -fsS "$node/lease" -H 'Content-Type: application/json' -d "{\"ttl\": $1}") || return 2
   echo "$reply" | sed 's/.*"id":\([0-9]*\).*/\1/'
@@ -151,20 +113,14 @@ lease=$(grant 5)
 write_key locks/report first 'If-None-Match: *' "lease=$lease"; echo
 renew "$lease" && echo "still mine"
 until lock report second >/dev/null; do await_change locks/report; done; echo "lease expired"
-```
+#> 200
+#> still mine
+#> lease expired
 
-```text
-200
-still mine
-lease expired
-```
+### Leader election
 
-## Leader election
-
-Do not build an election from `curl`, because a leader must stop in time when it cannot renew its lease. Run each
-candidate under `vikdb lock`, with its address as the lock's value:
-
-```bash
+# Do not build an election from `curl`, because a leader must stop in time when it cannot renew its lease. Run each
+# candidate under `vikdb lock`, with its address as the lock's value:
 vikdb lock leader -value 10.0.0.7:80 -- sleep 60 &
 alpha=$!
 until read_key leader; do sleep 0.2; done; echo " leads"
@@ -174,21 +130,15 @@ beta=$!
 kill $alpha
 until [ "$(read_key leader)" = 10.0.0.8:80 ]; do sleep 0.2; done; read_key leader && echo " leads"
 kill $beta; wait
-```
+#> 10.0.0.7:80 leads
+#> 10.0.0.8:80 leads
 
-```text
-10.0.0.7:80 leads
-10.0.0.8:80 leads
-```
+### A queue
 
-## A queue
-
-Producers write keys that sort in queue order. A consumer reads the first key, and takes that job by deleting the key on
-the condition that it is unchanged. The delete has an idempotency key, so the consumer can retry it until it knows
-whether it got the job. A [page](http-api.md#pages) can be empty although more keys follow, so the consumer reads on
-until it finds a key or has seen the last page.
-
-```bash
+# Producers write keys that sort in queue order. A consumer reads the first key, and takes that job by deleting the key
+# on the condition that it is unchanged. The delete has an idempotency key, so the consumer can retry it until it knows
+# whether it got the job. A page can be empty although more keys follow, so the consumer reads on until it finds a key
+# or has seen the last page.
 read_page() {   # read_page PATH sets $keys, in Base64, and the path $next, which is empty after the last page
   page=$(curl -fsS "$node$1") || return 2
   echo "$page" | grep -q '"items":' || { echo "not a page: $page" >&2; return 2; }
@@ -197,7 +147,7 @@ read_page() {   # read_page PATH sets $keys, in Base64, and the path $next, whic
 }
 take() {
   while :; do
-    keys= next='/kv/range?prefix=queue/&limit=1&keys_only=true'
+    keys="" next='/kv/range?prefix=queue/&limit=1&keys_only=true'
     while [ -z "$keys" ] && [ "$next" ]; do read_page "$next" || return; done
     [ "$keys" ] || return 1
     item=$(echo "$keys" | base64 -d)
@@ -220,17 +170,11 @@ write_key queue/0002 'second job' 'If-None-Match: *' >/dev/null
 take
 take
 take; [ $? = 1 ] && echo "empty"
-```
+#> first job
+#> second job
+#> empty
 
-```text
-first job
-second job
-empty
-```
-
-An idle consumer [watches](http-api.md#without-a-stream) from the version at which the queue was empty:
-
-```bash
+# An idle consumer watches from the version at which the queue was empty:
 await_item() {
   sleep 1
   read_page '/kv/range?prefix=queue/&limit=1&keys_only=true' || return
@@ -240,17 +184,11 @@ await_item() {
 
 (sleep 2; write_key queue/0003 'third job' 'If-None-Match: *' >/dev/null) &
 until take; do await_item; done
-```
+#> third job
 
-```text
-third job
-```
+### Several keys at once
 
-## Several keys at once
-
-This [transaction](http-api.md#transactions) transfers 30 between two accounts if neither has changed:
-
-```bash
+# This transaction transfers 30 between two accounts if neither has changed:
 b64() { printf %s "$1" | base64; }
 txn() { curl -fsS -X POST "$node/kv/txn?forward=true" -H 'Content-Type: application/json' -d "$1"; }
 
@@ -263,18 +201,12 @@ txn "{\"if\": [{\"key\": \"$(b64 alice)\", \"target\": \"version\", \"value\": $
       \"then\": [{\"op\": \"put\", \"key\": \"$(b64 alice)\", \"value\": \"$(b64 70)\"},
                 {\"op\": \"put\", \"key\": \"$(b64 bob)\", \"value\": \"$(b64 30)\"}]}" |
   grep -o '"succeeded":true'
-```
+#> "succeeded":true
 
-```text
-"succeeded":true
-```
+### Job claims
 
-## Job claims
-
-A worker claims a job by creating a key with a TTL. If the worker fails, its claim expires and another worker gets the
-job. A worker that needs more time extends its claim with [`touch`](http-api.md#time-to-live).
-
-```bash
+# A worker claims a job by creating a key with a TTL. If the worker fails, its claim expires and another worker gets the
+# job. A worker that needs more time extends its claim with `touch`.
 claim() {   # prints the claimed job
   next='/kv/range?prefix=jobs/&keys_only=true'
   while [ "$next" ]; do
@@ -295,74 +227,35 @@ write_key jobs/mail 'to everybody' 'If-None-Match: *' >/dev/null
 claim
 claim; [ $? = 1 ] && echo "nothing to do"
 until claim; do sleep 0.2; done
-```
+#> jobs/mail
+#> nothing to do
+#> jobs/mail
 
-```text
-jobs/mail
-nothing to do
-jobs/mail
-```
+### Rate limiting
 
-## Rate limiting
-
-The first request sets the counter's expiry; later requests keep it:
-
-```bash
+# The first request sets the counter's expiry; later requests keep it:
 allow() {   # allow WHO COUNT SECONDS
   count=$(increment "limits/$1" "ttl=$3") && [ "$count" -le "$2" ]
 }
 
-for try in 1 2 3; do
+for _ in 1 2 3; do
   allow ada 2 60
   case $? in
     0) echo "welcome" ;;
     1) echo "throttled" ;;
   esac
 done
-```
+#> welcome
+#> welcome
+#> throttled
 
-```text
-welcome
-welcome
-throttled
-```
+### Follow a configuration
 
-## Follow a configuration
-
-To [reload a program](reloading.md), use `vikdb watch -state`. Over HTTP, read the keys, then watch from the version in
-the response's `index`, so that you miss nothing:
-
-```bash
+# To reload a program, use `vikdb watch -state`. Over HTTP, read the keys, then watch from the version in the response's
+# `index`, so that you miss nothing:
 write_key config/colour red 'If-None-Match: *' >/dev/null
 index=$(read_page '/kv/range?prefix=config/' && echo "$page" | sed 's/.*"index":\([0-9]*\).*/\1/')
 (sleep 1; write_key config/colour blue 'If-Match: *' >/dev/null) &
 changes=$(curl -fsS "$node/kv/watch?prefix=config/&since=$index&wait=30") &&
   echo "$changes" | grep -o '"value":"[^"]*"' | cut -d '"' -f 4 | base64 -d && echo
-```
-
-```text
-blue
-```
-
-## Other programs
-
-Caddy can load its configuration from a key at its start. Store a Caddyfile with
-`vikdb put caddy/Caddyfile -file Caddyfile`, and run `caddy run --config loader.json` with this file. VikDB stores no
-media types, so Caddy needs the `adapter`.
-
-```json
-{"admin": {"config": {"load": {
-  "module": "http", "url": "http://localhost:8080/raw/caddy/Caddyfile", "adapter": "caddyfile"}}}}
-```
-
-OpenTofu can keep a state of up to 1 MiB in a key. Its own `lock_method` sends no condition, and so excludes nobody. Leave
-that out, and run each command under a lock, as in `vikdb lock tofu/lock -- tofu apply`.
-
-```hcl
-terraform {
-  backend "http" {
-    address       = "http://localhost:8080/raw/tofu/state"
-    update_method = "PUT"
-  }
-}
-```
+#> blue

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Copies the strings of Redis, with their TTLs, and names the keys that it skips. Keys must have no newline or zero byte.
-# It needs redis-cli 6.2 or later.
+# Copies the strings of Redis, with their TTLs, and names the keys that it skips. Keys must have no newline or zero
+# byte. It needs redis-cli 6.2 or later.
 set -eo pipefail
 
 redis-cli -e --scan | while IFS= read -r key; do

@@ -254,7 +254,8 @@ GROUPS = [
     ]),
     Group("sync", fill_for_sync, [
         Workload("first, beside import", command("vikdb sync files $$/ -partial", FILES),
-                 command("vikdb import files.jsonl", FILES, before="vikdb delete -prefix imported/"), is_peer_ours=True),
+                 command("vikdb import files.jsonl", FILES, before="vikdb delete -prefix imported/"),
+                 is_peer_ours=True),
         Workload("one changed file", command("vikdb sync files kept/", FILES,
                                              before="vikdb sync files kept/ -partial && echo $$ >files/0/0")),
     ]),

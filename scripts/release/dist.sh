@@ -91,8 +91,8 @@ cp -r LICENSE {README,CHANGELOG,SECURITY,proto-spec}.md docs deploy/service/vikd
 # The manual links to these by relative paths.
 cp --parents deploy/monitoring/{prometheus.yaml,alerts.yaml,grafana-dashboard.json} deploy/service/*.service \
     deploy/{containers.md,restore-drill.sh} deploy/{kubernetes,proxies}/* examples/* clients/examples/* \
-    clients/go/README.md clients/python/{README.md,examples/*.py} Sources/VikClient/VikClient.docc/*.md \
-    "$prefix/share/doc/vikdb/"
+    clients/go/{README.md,example_test.go} clients/python/{README.md,examples/*.py} \
+    Sources/VikClient/VikClient.docc/*.md "$prefix/share/doc/vikdb/"
 print_licences >"$prefix/share/doc/vikdb/LICENSES-OF-LIBRARIES"
 
 mkdir -p dist

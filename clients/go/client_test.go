@@ -290,15 +290,44 @@ func TestAFailedReleaseCanBeRepeated(t *testing.T) {
 }
 
 func TestALeaderThatLearnsOfItsLossFirstCampaignsAgain(t *testing.T) {
-	db, terms := connect(t), 0
-	expect(t, db.Lead(ctx, "deposed", vikdb.LockOptions{}, func(_ context.Context, lock *vikdb.Lock) error {
-		if terms++; terms > 1 {
-			return nil
+	db := connect(t)
+	for _, result := range []error{nil, vikdb.ErrConditionFailed} {
+		for _, releasesItself := range []bool{false, true} {
+			terms := 0
+			expect(t, db.Lead(ctx, "deposed", vikdb.LockOptions{}, func(_ context.Context, lock *vikdb.Lock) error {
+				if releasesItself {
+					defer lock.Release()
+				}
+				if terms++; terms > 1 {
+					return nil
+				}
+				must(db.Txn(ctx, vikdb.Txn{Then: []vikdb.Op{vikdb.OpDelete("deposed")}}))
+				return result
+			}), nil)
+			expect(t, terms, 2)
 		}
-		must(db.Txn(ctx, vikdb.Txn{Then: []vikdb.Op{vikdb.OpDelete("deposed")}}))
-		return vikdb.ErrConditionFailed
-	}), nil)
-	expect(t, terms, 2)
+	}
+}
+
+func TestConcurrentReleasesReportNoLoss(t *testing.T) {
+	db, results := connect(t), make(chan error)
+	for round := 0; round < 30; round++ {
+		lock := must(db.Lock(ctx, "released/twice", vikdb.LockOptions{}))
+		go func() { results <- lock.Release() }()
+		expect(t, lock.Release(), nil)
+		expect(t, <-results, nil)
+	}
+}
+
+func TestALeaseThatMayHaveExpiredDuringItsReleaseWasNotLostBefore(t *testing.T) {
+	url, _ := fakeNode(t, respond(200, `{"success":true,"id":3}`), func(w http.ResponseWriter, r *http.Request) {
+		time.Sleep(800 * time.Millisecond)
+		respond(503, `{"success":false,"code":"no_leader","outcome":"not_applied"}`)(w, r)
+	}, func(w http.ResponseWriter, r *http.Request) {
+		time.Sleep(1100 * time.Millisecond)
+		respond(404, `{"success":false,"code":"lease_not_found"}`)(w, r)
+	})
+	expect(t, must(connect(t, url).NewLease(ctx, 1500*time.Millisecond)).Release(), nil)
 }
 
 func TestAFrozenPollDoesNotHideABrokenLock(t *testing.T) {

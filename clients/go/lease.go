@@ -5,7 +5,6 @@ import (
 	"errors"
 	"net/http"
 	"sync"
-	"sync/atomic"
 	"time"
 )
 
@@ -27,8 +26,12 @@ type Lease struct {
 	ttl    time.Duration
 	ctx    context.Context
 	cancel context.CancelFunc
+
+	// It is held for a whole release, and guards the next two.
+	releasing sync.Mutex
 	// Whether a release has found the lease gone, or has revoked it.
-	isGone atomic.Bool
+	isGone            bool
+	lossBeforeRelease error
 
 	mutex sync.Mutex
 	// When the last successful renewal was sent.
@@ -109,33 +112,43 @@ func (l *Lease) Err() error {
 // It takes no context, so that it still works after yours has ended, and it tries for at most five seconds.
 // After a failure you can call it again.
 func (l *Lease) Release() error {
-	return l.release(revocationTime)
+	return l.release(revocationTime, nil)
 }
 
-func (l *Lease) release(timeout time.Duration) error {
-	earlier := l.Err()
-	if l.isGone.Load() {
-		return nil
+// release reports a loss only if that came before the first call. What the cluster says later counts for that only
+// while the lease cannot have expired, and cannot have been revoked by an earlier attempt. The same goes for check,
+// which may find a loss that the lease itself does not show.
+func (l *Lease) release(timeout time.Duration, check func() error) error {
+	l.releasing.Lock()
+	defer l.releasing.Unlock()
+	if l.isGone {
+		return l.lossBeforeRelease
 	}
+	end := l.Err()
 	l.finish(errReleased)
+	learn := func(loss error) {
+		if end == nil && l.lossBeforeRelease == nil && l.timeLeft(100) > 0 {
+			l.lossBeforeRelease = loss
+		}
+	}
+	if end == nil && check != nil {
+		learn(check())
+	} else if end != nil && !errors.Is(end, errReleased) {
+		l.lossBeforeRelease = end
+	}
 	_, err := l.client.send(context.Background(), request{
 		method: http.MethodDelete, target: "/lease/" + decimal(l.id), isWrite: true, pool: l.client.upkeep,
 		timeout: timeout,
 	})
-	var failure *Error
-	wasGone := errors.As(err, &failure) && errors.Is(err, ErrLeaseNotFound)
-	if err == nil || wasGone {
-		l.isGone.Store(true)
+	if failure := (*Error)(nil); errors.Is(err, ErrLeaseNotFound) && errors.As(err, &failure) {
+		if err = nil; !failure.followsOpenAttempt {
+			learn(l.loss("it has expired or was revoked"))
+		}
 	}
-	switch {
-	case earlier != nil && !errors.Is(earlier, errReleased):
-		return earlier
-	case !wasGone:
-		return err
-	case earlier != nil || failure.followsOpenAttempt:
-		return nil
+	if l.isGone = err == nil; l.lossBeforeRelease != nil {
+		return l.lossBeforeRelease
 	}
-	return l.loss("it has expired or was revoked")
+	return err
 }
 
 func (l *Lease) loss(reason string) error {

@@ -27,7 +27,7 @@ const (
 	pollDelay time.Duration = 50 * time.Millisecond
 	// A node that lags may deny a right that was just granted.
 	maxDenials int = 3
-	// How long giving up a place in the queue may delay the caller.
+	// How long giving up a place in the queue, or a last look at the key, may delay the caller.
 	withdrawalTime time.Duration = time.Second
 )
 
@@ -93,7 +93,7 @@ func (c *Client) compete(
 	}
 	if err != nil {
 		// The lease may have a ticket, or even the lock.
-		_ = lease.release(withdrawalTime)
+		_ = lease.release(withdrawalTime, nil)
 		return nil, err
 	}
 	lock := &Lock{lease, key}
@@ -121,7 +121,17 @@ func (l *Lock) Context() context.Context { return l.lease.Context() }
 func (l *Lock) Err() error { return l.explain(l.lease.Err()) }
 
 // Release gives the lock to the next waiter, as Lease.Release does. It returns ErrLost if the lock was lost before.
-func (l *Lock) Release() error { return l.explain(l.lease.Release()) }
+func (l *Lock) Release() error { return l.explain(l.lease.release(revocationTime, l.checkKey)) }
+
+// checkKey finds a change that guardKey has not heard of yet, although a write that IsHeld guards may have failed.
+func (l *Lock) checkKey() error {
+	ctx, cancel := context.WithTimeout(context.Background(), withdrawalTime)
+	defer cancel()
+	if current, err := l.lease.client.find(ctx, l.key.Key); err == nil && current.Version != l.key.Version {
+		return errKeyChanged
+	}
+	return nil
+}
 
 func (l *Lock) explain(err error) error {
 	if failure := (*Error)(nil); errors.Is(err, ErrLost) && errors.As(err, &failure) {
@@ -171,6 +181,9 @@ func (c *Client) Lead(
 		if !errors.Is(loss, ErrLost) || ctx.Err() != nil {
 			return err
 		}
+		if err != nil {
+			loss = fmt.Errorf("%w; the leader's work ended with: %v", loss, err)
+		}
 		c.logger.Printf("warning: %v", loss)
 	}
 }
@@ -179,11 +192,5 @@ func (l *Lock) runAndRelease(ctx context.Context, work func(context.Context, *Lo
 	leading, stop := l.lease.client.join(ctx, l.lease.ctx)
 	defer stop()
 	defer func() { release = l.Release() }()
-	// A write that IsHeld guards can fail before guardKey has heard why.
-	if result = work(leaseContext{leading, l.lease, stop}, l); result != nil {
-		if current, err := l.lease.client.find(leading, l.key.Key); err == nil && current.Version != l.key.Version {
-			l.lease.finish(errKeyChanged)
-		}
-	}
-	return result, nil
+	return work(leaseContext{leading, l.lease, stop}, l), nil
 }

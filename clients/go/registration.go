@@ -37,7 +37,7 @@ func (c *Client) Register(ctx context.Context, key string, value []byte, ttl tim
 		earlierLeases: map[uint64]bool{}, warning: c.warning("%q may be missing until it can be stored again", key),
 	}
 	if err := r.storeFirst(ctx); err != nil {
-		_ = lease.release(withdrawalTime)
+		_ = lease.release(withdrawalTime, nil)
 		return nil, err
 	}
 	lifetime, stop := context.WithCancel(c.lifetime)

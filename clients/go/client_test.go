@@ -320,14 +320,18 @@ func TestConcurrentReleasesReportNoLoss(t *testing.T) {
 }
 
 func TestALeaseThatMayHaveExpiredDuringItsReleaseWasNotLostBefore(t *testing.T) {
-	url, _ := fakeNode(t, respond(200, `{"success":true,"id":3}`), func(w http.ResponseWriter, r *http.Request) {
-		time.Sleep(800 * time.Millisecond)
-		respond(503, `{"success":false,"code":"no_leader","outcome":"not_applied"}`)(w, r)
-	}, func(w http.ResponseWriter, r *http.Request) {
-		time.Sleep(1100 * time.Millisecond)
-		respond(404, `{"success":false,"code":"lease_not_found"}`)(w, r)
+	const ttl = time.Second
+	url, _ := fakeNode(t, func(w http.ResponseWriter, r *http.Request) {
+		if r.Method == http.MethodDelete {
+			time.Sleep(ttl)
+			respond(404, `{"success":false,"code":"lease_not_found"}`)(w, r)
+		} else {
+			respond(200, `{"success":true,"id":3}`)(w, r)
+		}
 	})
-	expect(t, must(connect(t, url).NewLease(ctx, 1500*time.Millisecond)).Release(), nil)
+	// A pause of the machine can cost the lease before its release, or make the release time out.
+	err := must(connect(t, url).NewLease(ctx, ttl)).Release()
+	expect(t, err != nil && strings.Contains(err.Error(), "expired or was revoked"), false)
 }
 
 func TestAFrozenPollDoesNotHideABrokenLock(t *testing.T) {

@@ -141,11 +141,13 @@ func (l *Lease) release(timeout time.Duration, check func() error) error {
 		timeout: timeout,
 	})
 	if failure := (*Error)(nil); errors.Is(err, ErrLeaseNotFound) && errors.As(err, &failure) {
-		if err = nil; !failure.followsOpenAttempt {
+		err = nil
+		if !failure.followsOpenAttempt {
 			learn(l.loss("it has expired or was revoked"))
 		}
 	}
-	if l.isGone = err == nil; l.lossBeforeRelease != nil {
+	l.isGone = err == nil
+	if l.lossBeforeRelease != nil {
 		return l.lossBeforeRelease
 	}
 	return err

@@ -328,7 +328,8 @@ func (r *reply) leavesOutcomeOpen() bool {
 // isVerdict reports whether the error comes from the log, so that it also holds for earlier attempts at the write.
 // Any other does not: a proxy, or a node with lower limits, can reject what another node has applied.
 func (r *reply) isVerdict() bool {
-	return r.Replayed || indexOf([]string{"precondition_failed", "lease_not_found", "key_not_found", "conflict"}, r.Code) >= 0
+	verdicts := []string{"precondition_failed", "lease_not_found", "key_not_found", "conflict"}
+	return r.Replayed || indexOf(verdicts, r.Code) >= 0
 }
 
 func (r *reply) toError(endpoint string) *Error {

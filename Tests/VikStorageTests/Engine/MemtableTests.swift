@@ -91,6 +91,34 @@ struct MemtableTests {
     }
 
     /// A flush writes one version of a key.
+    @Test func oneStepSkipsAllOlderVersionsOfAKey() throws {
+        for seed in Seeds.list(5) {
+            var random = SplitMix64(seed: seed)
+            let memtable = Memtable(capacity: 1 << 20)
+            var newest: [UInt8: LogIndex] = [:]
+            for index in 1...100 as ClosedRange<LogIndex> {
+                for ordinal in 0..<UInt32.random(in: 1...40, using: &random) {
+                    let key = UInt8.random(in: 0...UInt8(index), using: &random)
+                    let isDelete = Bool.random(using: &random)
+                    withUnsafeBytes(of: key) {
+                        memtable.stage(.user, $0, isDelete ? nil : $0, index: index, ordinal: ordinal)
+                    }
+                    newest[key] = index
+                }
+                memtable.linkStaged()
+            }
+            let cursor = MemtableCursor(memtable)
+            let first = SearchKey.first()
+            try cursor.seek(first.bytes)
+            for (key, index) in newest.sorted(by: <) {
+                try #require(cursor.isValid && [UInt8](InternalKey.stem(cursor.key)) == [1, key], "seed \(seed)")
+                try #require(InternalKey.index(cursor.key) == index, "seed \(seed)")
+                try cursor.skipOlderVersions()
+            }
+            #expect(!cursor.isValid)
+        }
+    }
+
     @Test func tombstonesCountOnceForEachKey() {
         let memtable = Memtable(capacity: 1 << 16)
         for index in 1...10 as ClosedRange<LogIndex> { insert(memtable, [5], nil, index: index) }

@@ -26,6 +26,9 @@ package class Cursor {
         preconditionFailure("every cursor overrides next")
     }
 
+    /// Like ``next()``, but may pass over older versions of the current key, if that is faster than visiting them.
+    package func skipOlderVersions() throws(StorageError) { try next() }
+
     /// Moves to the last key that is less than `target`.
     package func seek(before target: UnsafeRawBufferPointer) throws(StorageError) {
         preconditionFailure("every cursor overrides seek")

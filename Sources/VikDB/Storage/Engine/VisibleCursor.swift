@@ -92,7 +92,7 @@ package struct VisibleCursor: ~Copyable {
             try merge.seek(target.bytes)
             isReversed = false
         } else {
-            try merge.next()
+            try merge.skipOlderVersions()
         }
         try settle()
     }
@@ -122,7 +122,7 @@ package struct VisibleCursor: ~Copyable {
             skipped += 1
             stepsInKey += 1
             if stepsInKey <= Self.maxStepsPerKey {
-                try merge.next()
+                if isNotYetVisible { try merge.next() } else { try merge.skipOlderVersions() }
             } else {
                 // A seek costs more than a step, but a key may have any number of versions.
                 let target = SearchKey(stem: stem, bound: isOlderVersion ? 0 : bound)

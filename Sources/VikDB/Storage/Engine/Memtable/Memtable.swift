@@ -134,6 +134,7 @@ package final class Memtable: @unchecked Sendable {
         target.storeBytes(of: UInt32(keyLength), as: UInt32.self)
         target.storeBytes(of: UInt32(valueLength), toByteOffset: 4, as: UInt32.self)
         target.storeBytes(of: UInt32(valueOffset), toByteOffset: 8, as: UInt32.self)
+        nodes.setOldestVersion(of: UInt32(node), to: UInt32(node))
         InternalKey.write(
             to: target + Self.headerBytes, space: space, key: key, index: index, ordinal: ordinal,
             kind: value == nil ? .delete : head.isEmpty ? .put : .putWithHead)
@@ -144,7 +145,7 @@ package final class Memtable: @unchecked Sendable {
         publishedBytes.store(end + capacity - 1 - valueOffset, ordering: .relaxed)
         if group.count == 0, isAscending || space == .effects, belongsAtEnd(UInt32(node)) {
             for level in 0..<height { link(UInt32(node), level, Place(before: last[level], after: 0)) }
-            return countTombstones(adding: UInt32(node))
+            return countTombstones(adding: UInt32(node), over: nil)
         }
         group.add(UInt32(node), height: height)
         if group.count == GroupSearch.capacity { linkStaged() }
@@ -156,9 +157,13 @@ package final class Memtable: @unchecked Sendable {
         group.finish(in: nodes) { node, height, places in
             // Other nodes of the group may have been linked into a place since it was found.
             let key = nodes.key(of: node)
-            for level in 0..<height { link(node, level, nodes.place(of: key, on: level, within: places[level])) }
+            let lowest: Place = nodes.place(of: key, on: 0, within: places[0])
+            let previous: UInt32? = isVersion(lowest.after, of: key) ? lowest.after : nil
+            if let previous { nodes.setOldestVersion(of: node, to: nodes.oldestVersion(of: previous)) }
+            link(node, 0, lowest)
+            for level in 1..<height { link(node, level, nodes.place(of: key, on: level, within: places[level])) }
             isAscending = last[0] == node
-            countTombstones(adding: node)
+            countTombstones(adding: node, over: previous)
         }
     }
 
@@ -174,21 +179,17 @@ package final class Memtable: @unchecked Sendable {
         UnsafeAtomic<UInt32>(at: nodes.nextPointer(place.before, level)).store(node, ordering: .releasing)
     }
 
-    private func countTombstones(adding node: UInt32) {
-        // Load and store need not be one atomic step, since there is one writer.
-        let count = deletes.load(ordering: .relaxed)
-        let isDelete = InternalKey.isDelete(nodes.key(of: node))
-        guard isDelete || count > 0 else { return }
-        let change = (isDelete ? 1 : 0) - (hasDeleteBefore(node) ? 1 : 0)
-        if change != 0 { deletes.store(count + change, ordering: .relaxed) }
+    private func isVersion(_ node: UInt32, of key: UnsafeRawBufferPointer) -> Bool {
+        node != 0 && InternalKey.compareStems(InternalKey.stem(nodes.key(of: node)), InternalKey.stem(key)) == 0
     }
 
-    /// Whether the previous version of `node`'s key is a tombstone. That version follows `node` in the list.
-    private func hasDeleteBefore(_ node: UInt32) -> Bool {
-        let older = nodes.next(node, 0)
-        guard older != 0, InternalKey.isDelete(nodes.key(of: older)) else { return false }
-        return InternalKey.compareStems(InternalKey.stem(nodes.key(of: older)), InternalKey.stem(nodes.key(of: node)))
-            == 0
+    /// - Parameter previous: the version of the same key that `node` replaces.
+    private func countTombstones(adding node: UInt32, over previous: UInt32?) {
+        let isDelete: Bool = InternalKey.isDelete(nodes.key(of: node))
+        let wasDelete: Bool = previous.map { InternalKey.isDelete(nodes.key(of: $0)) } ?? false
+        guard isDelete != wasDelete else { return }
+        // Load and store need not be one atomic step, since there is one writer.
+        deletes.store(deletes.load(ordering: .relaxed) + (isDelete ? 1 : -1), ordering: .relaxed)
     }
 
     /// 1 with probability 3/4, 2 with 3/16 and so on. The random numbers come from `xor64` (Marsaglia, "Xorshift RNGs",

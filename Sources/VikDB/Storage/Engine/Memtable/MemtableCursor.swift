@@ -20,6 +20,10 @@ package final class MemtableCursor: Cursor {
         move(to: nodes.next(node, 0))
     }
 
+    package override func skipOlderVersions() throws(StorageError) {
+        move(to: nodes.next(nodes.oldestVersion(of: node), 0))
+    }
+
     package override func seek(before target: UnsafeRawBufferPointer) throws(StorageError) {
         move(to: memtable.lastNode(before: target))
     }

@@ -6,7 +6,8 @@ import CVikLinux
 /// A node at offset o, a multiple of four:
 ///
 ///     o - 4 * (level + 1)   offset of the next node on that level, 0 = none
-///     o                     key length (4), value length (4), value offset (4), internal key
+///     o                     key length (4), value length (4), value offset (4), offset of the key's oldest
+///                           version (4), internal key
 struct SkipListNodes {
     /// The neighbours of a key on one level.
     struct Place {
@@ -16,7 +17,7 @@ struct SkipListNodes {
 
     /// The maximum number of levels in a node.
     static let maxHeight = 12
-    static let headerBytes = 12
+    static let headerBytes = 16
     /// Offset of the head, a node without a key.
     static let head = UInt32(4 * maxHeight + 4)
     private static let prefetchedValueBytes = 512
@@ -45,6 +46,18 @@ struct SkipListNodes {
         return UnsafeRawBufferPointer(
             start: base + Int(start.load(fromByteOffset: 8, as: UInt32.self)),
             count: Int(start.load(fromByteOffset: 4, as: UInt32.self)))
+    }
+
+    /// The last of the adjacent nodes that hold this node's key, which is the node itself if it has no older version.
+    @inline(__always)
+    func oldestVersion(of node: UInt32) -> UInt32 {
+        (base + Int(node)).load(fromByteOffset: 12, as: UInt32.self)
+    }
+
+    /// Only for a node that is not linked yet.
+    @inline(__always)
+    func setOldestVersion(of node: UInt32, to oldest: UInt32) {
+        (base + Int(node)).storeBytes(of: oldest, toByteOffset: 12, as: UInt32.self)
     }
 
     /// Finds the neighbours of `target` on a level.

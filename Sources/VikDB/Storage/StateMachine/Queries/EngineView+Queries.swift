@@ -160,17 +160,21 @@ extension EngineView {
 /// Gathers the items of a page until it is full.
 private struct PageBuilder {
     private let query: RangeQuery
+    private let isCountOnly: Bool
+    private let isKeysOnly: Bool
     private(set) var page = RangePage(items: [], next: nil)
     /// The total size of the keys and values.
     private var bytes = 0
 
     init(_ query: RangeQuery) {
         self.query = query
+        isCountOnly = query.content == .count
+        isKeysOnly = query.content == .keys
     }
 
     /// - Returns: false if the page is full. The first item is added whatever its size.
     mutating func add(_ cursor: borrowing VisibleCursor) -> Bool {
-        let isListed = query.content != .count && page.count < max(query.limit, 1)
+        let isListed = !isCountOnly && page.count < max(query.limit, 1)
         guard isListed else {
             // The key is only counted. This subtracts, because `limit + maxCounted` could overflow.
             guard page.count - query.maxCounted < query.limit else { return false }
@@ -181,7 +185,7 @@ private struct PageBuilder {
             }
             return true
         }
-        let value = query.content == .keys ? UnsafeRawBufferPointer(start: nil, count: 0) : cursor.value
+        let value = isKeysOnly ? UnsafeRawBufferPointer(start: nil, count: 0) : cursor.value
         let itemBytes = cursor.userKey.count + value.count
         guard page.count == 0 || bytes + itemBytes <= query.maxBytes else { return false }
         page.items.append(cursor.item(value: [UInt8](value)))
@@ -196,7 +200,7 @@ private struct PageBuilder {
             guard page.count < query.limit, bytes + subfolder.count <= query.maxBytes else { return false }
         }
         page.count += 1
-        guard query.content != .count else { return true }
+        guard !isCountOnly else { return true }
         page.prefixes.append(subfolder)
         bytes += subfolder.count
         return true

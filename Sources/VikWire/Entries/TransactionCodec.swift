@@ -126,19 +126,52 @@ extension Transaction {
     /// - Throws: `.unknown` for values that this build does not define, and `.truncated`, `.tooLarge` or `.invalid` if
     ///   the payload is malformed.
     package init(from payload: ByteBuffer) throws(WireError) {
-        try self.init(from: payload, keepingBytes: true)
+        var body = PayloadReader(rest: payload, keepsBytes: true)
+        try self.init(from: &body)
     }
 
     /// Validates a payload as ``init(from:)`` does, without copying keys and values.
     package static func check(_ payload: ByteBuffer) throws(WireError) {
-        _ = try Transaction(from: payload, keepingBytes: false)
+        var body = PayloadReader(rest: payload, keepsBytes: false)
+        _ = try Transaction(from: &body)
     }
 
-    private init(from payload: ByteBuffer, keepingBytes: Bool) throws(WireError) {
-        var payload = payload
-        principal = try Principal.remove(from: &payload)
-        idempotencyKey = try IdempotencyKey.remove(from: &payload)
-        var body = PayloadReader(rest: payload, keepsBytes: keepingBytes)
+    /// An operation that changes keys. Its key and value share the storage of the payload.
+    package enum Write: Equatable {
+        case put(key: ByteBuffer, value: ByteBuffer)
+        case increment(key: ByteBuffer)
+        case delete(key: ByteBuffer)
+        case deleteRange
+    }
+
+    /// Validates a payload, and returns the writes of the branch that ran, without copying keys and values.
+    package static func writes(
+        in payload: ByteBuffer, for outcome: Decision.Outcome
+    ) throws(WireError) -> (writes: [Write], isBlind: Bool) {
+        var body = PayloadReader(rest: payload, keepsBytes: false)
+        let outline = try Transaction(from: &body)
+        var rest: ByteBuffer = payload
+        rest.moveReaderIndex(to: outcome == .then ? body.thenOffset : body.otherwiseOffset)
+        let writes: [Write] = outline.operations(for: outcome).compactMap { operation in
+            // These bytes have just been validated.
+            let (kind, keyLength, valueLength) = rest.readMultipleIntegers(as: (UInt8, UInt16, UInt32).self)!
+            let key: ByteBuffer = rest.readSlice(length: Int(keyLength))!
+            var value: ByteBuffer = rest.readSlice(length: Int(valueLength))!
+            if kind == limitedPutKind { value.moveReaderIndex(forwardBy: Lifetime.byteCount) }
+            return switch operation {
+            case .put: .put(key: key, value: value)
+            case .increment: .increment(key: key)
+            case .delete: .delete(key: key)
+            case .deleteRange: .deleteRange
+            case .touch: nil
+            }
+        }
+        return (writes, outline.isBlind)
+    }
+
+    private init(from body: inout PayloadReader) throws(WireError) {
+        principal = try Principal.remove(from: &body.rest)
+        idempotencyKey = try IdempotencyKey.remove(from: &body.rest)
         guard
             let (layout, conditionCount, thenCount, otherwiseCount) = body.rest.readMultipleIntegers(
                 as: (UInt8, UInt16, UInt16, UInt16).self)
@@ -157,7 +190,9 @@ extension Transaction {
         conditions = []
         conditions.reserveCapacity(Int(conditionCount))
         for _ in 0..<conditionCount { conditions.append(try Condition(from: &body)) }
+        body.thenOffset = body.rest.readerIndex
         then = try Self.operations(thenCount, from: &body)
+        body.otherwiseOffset = body.rest.readerIndex
         otherwise = try Self.operations(otherwiseCount, from: &body)
         guard body.rest.readableBytes == 0 else { throw .invalid("bytes after the last operation") }
         guard idempotencyKey == nil || max(then.deletedRanges, otherwise.deletedRanges) <= Self.maxRememberedRanges
@@ -408,6 +443,9 @@ private struct PayloadReader {
     var hasRanges = false
     /// Whether conditions may test ``Transaction/Number/etcdVersion``.
     var hasEtcdVersions: Bool = false
+    /// The reader indexes at which the two branches begin.
+    var thenOffset: Int = 0
+    var otherwiseOffset: Int = 0
 
     mutating func readNumbers(_ length: UInt32) throws(WireError) -> (UInt64, UInt64) {
         guard length == 2 * MemoryLayout<UInt64>.size else { throw .invalid("an operation has the wrong length") }

@@ -21,7 +21,8 @@ enum WireProperties {
     }()
 
     static var all: [FuzzProperty] {
-        MessageType.allCases.map(body) + [entry, command, configuration, framesInPieces, compressedChunk, address]
+        MessageType.allCases.map(body)
+            + [entry, command, transaction, configuration, framesInPieces, compressedChunk, address]
     }
 
     static func payloads(named prefix: String) -> [[UInt8]] {
@@ -132,6 +133,33 @@ enum WireProperties {
             Command.writeHeader(operationCount: count, into: &again)
             again.writeBuffer(&operations)
             try #require(Array(readableBytesOf: again) == input)
+        }
+    }
+
+    /// Watchers see the same keys and values as the state machine.
+    private static var transaction: FuzzProperty {
+        let samples: [[UInt8]] = payloads(named: "entry").compactMap { bytes in
+            var rest = ByteBuffer(bytes: bytes)
+            guard let entry = try? Entry(from: &rest), entry.kind == .transaction else { return nil }
+            return Array(readableBytesOf: entry.payload)
+        }
+        return FuzzProperty("transaction", samples: samples, rejection: WireError.self) { input in
+            let payload = ByteBuffer(bytes: input)
+            for outcome in [Decision.Outcome.then, .otherwise, .rejected] {
+                let (writes, isBlind) = try Transaction.writes(in: payload, for: outcome)
+                let whole: Transaction = try #require(try? Transaction(from: payload))
+                try #require(isBlind == whole.isBlind && writes == whole.operations(for: outcome).compactMap(write))
+            }
+        }
+    }
+
+    private static func write(of operation: Transaction.Operation) -> Transaction.Write? {
+        switch operation {
+        case .put(let key, let value, _): .put(key: ByteBuffer(bytes: key), value: ByteBuffer(bytes: value))
+        case .increment(let key, _, _): .increment(key: ByteBuffer(bytes: key))
+        case .delete(let key): .delete(key: ByteBuffer(bytes: key))
+        case .deleteRange: .deleteRange
+        case .touch: nil
         }
     }
 

@@ -50,7 +50,7 @@ extension NodeLanes {
             batch.through = entry.index
         }
         guard batch.through > index else { return nil }
-        // The changes of commands are slices of the entries, so the batch keeps those in memory.
+        // The changes are slices of the entries, so the batch keeps those in memory.
         let entryBytes: Int = entries.reduce(0) { $0 + $1.bytes.readableBytes }
         batch.bytes = max(expandedBytes, entryBytes)
         return batch

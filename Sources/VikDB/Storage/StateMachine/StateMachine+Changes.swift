@@ -28,7 +28,8 @@ extension StateMachine {
             guard effects != nil else { throw unreadable(entry, .invalid("the record of its effects is damaged")) }
         }
         guard entry.kind == .transaction else { return effects?.ends ?? [] }
-        let transaction = try decode(entry) { () throws(WireError) in try Transaction(from: entry.payload) }
-        return (effects ?? TransactionEffects()).changes(of: transaction, at: entry.index)
+        return try decode(entry) { () throws(WireError) in
+            try (effects ?? TransactionEffects()).changes(ofTransaction: entry.payload, at: entry.index)
+        }
     }
 }

@@ -64,14 +64,29 @@ import VikWire
     }
 
     @Test func matchingCostsLittleMoreThanTheLargerOfFilterAndWindow() throws {
-        let window = Self.window([2: Dictionary(uniqueKeysWithValues: (0..<1_000).map { ("other\($0)", "") })])
-        for (keys, most) in [(2_000, 12_000), (1, 30)] {
+        for (keys, most) in [(2_000, 12_000), (1, 1_000)] {
+            let window = Self.window([2: Dictionary(uniqueKeysWithValues: (0..<1_000).map { ("other\($0)", "") })])
             var watcher = try Self.watcher((0..<keys).map { "key=k\($0)&" }.joined() + "since=1")
             _ = watcher.start(at: 1, inCluster: 7)
             var comparisons = 0
             #expect(watcher.render(window, partBytes: 1_000, comparisons: &comparisons) == .none)
             #expect(comparisons <= most)
         }
+    }
+
+    @Test func aWindowIsSortedOnlyForManyWatchersAndGivesThemAllTheSameChanges() throws {
+        let window = Self.window([2: Dictionary(uniqueKeysWithValues: (0..<1_000).map { ("k\($0)", "") })])
+        var start = try Self.watcher("prefix=k99&since=1")
+        _ = start.start(at: 1, inCluster: 7)
+        let results = (0..<100).map { _ in
+            var watcher = start
+            var comparisons = 0
+            let action = watcher.render(window, partBytes: 10_000, comparisons: &comparisons)
+            return (action: action, comparisons: comparisons)
+        }
+        #expect(results[0].action != .none && results.allSatisfy { $0.action == results[0].action })
+        #expect(results[0].comparisons == 1_000)
+        #expect(results[10...].allSatisfy { $0.comparisons <= 40 })
     }
 
     @Test func aStreamStoppedInsideALineIsAborted() throws {

@@ -22,6 +22,10 @@ package final class ChangeWindow {
         changes[right].key.withUnsafeReadableBytes { Self.precedes(changes[left].key, $0) }
     }
 
+    /// The comparisons of all matches that went through the changes one by one. Sorting pays only after as many as it
+    /// takes itself, which a window with one watcher never reaches.
+    private var linearComparisons: Int = 0
+
     package init(_ batch: ChangeBatch, after start: LogIndex, hasPrevious: Bool = false) {
         self.hasPrevious = hasPrevious
         self.start = start
@@ -45,8 +49,10 @@ package final class ChangeWindow {
         let ranges = filter.ranges
         let count = changes.count - first
         let isFilterSmall = ranges.count * Self.minChangesPerRange < count
-        guard isFilterSmall, ranges.first != KeyRange(prefix: []) else {
+        let isWorthSorting: Bool = linearComparisons >= changes.count * Self.depth(changes.count)
+        guard isFilterSmall, isWorthSorting, ranges.first != KeyRange(prefix: []) else {
             comparisons += count * Self.depth(ranges.count)
+            linearComparisons += count * Self.depth(ranges.count)
             return (first..<changes.count).filter { position in
                 let key = changes[position].key
                 let range = ranges.partitioningIndex { $0.end.isEmpty || Self.precedes(key, $0.end) }

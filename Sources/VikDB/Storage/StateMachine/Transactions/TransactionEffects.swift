@@ -121,23 +121,27 @@ package struct TransactionEffects: Equatable {
     }
 
     /// The changes made by the transaction in the entry at `index`. A touch makes none: value and version stay.
-    func changes(of transaction: Transaction, at index: LogIndex) -> [Change] {
+    func changes(ofTransaction payload: ByteBuffer, at index: LogIndex) throws(WireError) -> [Change] {
+        let (writes, isBlind) = try Transaction.writes(in: payload, for: outcome)
         var deletions = deletions[...]
         var puts = puts[...]
         var numbers = numbers[...]
-        func put(_ key: [UInt8], _ value: [UInt8]) -> Change {
-            let metadata = transaction.isBlind ? KeyMetadata(created: index) : puts.popFirst()
-            return Change(key: ByteBuffer(bytes: key), value: ByteBuffer(bytes: value), metadata: metadata)
+        var changes: [Change] = []
+        changes.reserveCapacity(writes.count)
+        func put(_ key: ByteBuffer, _ value: ByteBuffer) {
+            let metadata: KeyMetadata? = isBlind ? KeyMetadata(created: index) : puts.popFirst()
+            changes.append(Change(key: key, value: value, metadata: metadata))
         }
-        return transaction.operations(for: outcome).flatMap { operation -> [Change] in
-            switch operation {
-            case .put(let key, let value, _): [put(key, value)]
-            case .increment(let key, _, _): [put(key, Counter.bytes(numbers.popFirst() ?? 0))]
-            case .touch: []
-            case .delete(let key): [Change(key: ByteBuffer(bytes: key), value: nil)]
-            case .deleteRange: (deletions.popFirst() ?? []).map { Change(key: ByteBuffer(bytes: $0), value: nil) }
+        for write in writes {
+            switch write {
+            case .put(let key, let value): put(key, value)
+            case .increment(let key): put(key, ByteBuffer(bytes: Counter.bytes(numbers.popFirst() ?? 0)))
+            case .delete(let key): changes.append(Change(key: key, value: nil))
+            case .deleteRange:
+                changes += (deletions.popFirst() ?? []).map { Change(key: ByteBuffer(bytes: $0), value: nil) }
             }
         }
+        return changes
     }
 
     /// The oldest layout that can hold the record.

@@ -274,7 +274,7 @@ private struct HistoryResponse: ResponseObject {
     var oldest: UInt64 = 0
     var nextPath: String?
 
-    mutating func read(_ name: String, from json: inout ResponseReader) throws(VikError) {
+    mutating func read(_ name: FieldName, from json: inout ResponseReader) throws(VikError) {
         switch name {
         case "items": (items, hasItems) = (try json.objects(), true)
         case "index": index = try json.number() as UInt64
@@ -296,7 +296,7 @@ private struct RevisionBody: ResponseObject, Sendable {
     var before: [RevisionBody] = []
     var entry = EntryBody()
 
-    mutating func read(_ name: String, from json: inout ResponseReader) throws(VikError) {
+    mutating func read(_ name: FieldName, from json: inout ResponseReader) throws(VikError) {
         switch name {
         case "op": op = try json.text()
         case "time": time = try json.text()

@@ -218,7 +218,7 @@ private struct TransactionResponse: ResponseObject {
     var results: [EntryBody] = []
     var isReplayed: Bool = false
 
-    mutating func read(_ name: String, from json: inout ResponseReader) throws(VikError) {
+    mutating func read(_ name: FieldName, from json: inout ResponseReader) throws(VikError) {
         switch name {
         case "succeeded": succeeded = try json.boolean()
         case "version": version = try json.number() as UInt64

@@ -188,7 +188,14 @@ package enum Base64 {
                 target.storeBytes(of: pairs[unchecked: bits >> 12], toByteOffset: 4 &* group, as: UInt16.self)
                 target.storeBytes(of: pairs[unchecked: bits & 0xFFF], toByteOffset: 4 &* group &+ 2, as: UInt16.self)
             }
-            for group in 0..<groups {
+            // One load serves two groups, for as long as eight bytes remain.
+            let loads: Int = max(bytes.count - 2, 0) / 6
+            for load in 0..<loads {
+                let word = bytes.bytes.unsafeLoadUnaligned(fromUncheckedByteOffset: 6 &* load, as: UInt64.self)
+                write(Int(word.bigEndian >> 40), asGroup: 2 &* load)
+                write(Int(word.bigEndian >> 16 & 0xFF_FFFF), asGroup: 2 &* load &+ 1)
+            }
+            for group in 2 * loads..<groups {
                 let first = bytes.bytes.unsafeLoadUnaligned(fromUncheckedByteOffset: 3 &* group, as: UInt16.self)
                 write(Int(first.bigEndian) << 8 | Int(bytes[unchecked: 3 &* group &+ 2]), asGroup: group)
             }

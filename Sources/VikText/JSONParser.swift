@@ -116,9 +116,15 @@ package struct JSONParser<Failure: JSONFailure> {
         default: break
         }
         let start = offset
-        while offset < bytes.count, (UInt8(ascii: "0")...UInt8(ascii: "9")).contains(bytes[offset]) { offset += 1 }
+        var digits: UInt128 = 0
+        while offset < bytes.count, digits <= UInt128(UInt64.max) {
+            let digit: UInt8 = bytes[offset] &- UInt8(ascii: "0")
+            guard digit < 10 else { break }
+            digits = 10 &* digits &+ UInt128(digit)
+            offset += 1
+        }
         // JSON allows no digit after a leading zero.
-        guard let number = UInt64(String(copying: bytes.extracting(start..<offset))),
+        guard offset > start, let number = UInt64(exactly: digits),
             offset == start + 1 || bytes[start] != UInt8(ascii: "0")
         else {
             offset = start

@@ -28,6 +28,24 @@ extension TextWriter {
         return text[position...].firstIndex { $0 < space || $0 == quote || $0 == backslash } ?? text.count
     }
 
+    /// Copies printable ASCII other than a backslash, eight bytes at a time. There must be room for eight more.
+    ///
+    /// - Returns: the position of the first byte that was not copied, which near the end may be a printable one.
+    package mutating func writePrintable(_ text: UnsafeRawBufferPointer, from start: Int) -> Int {
+        var position: Int = start
+        while text.count - position >= 8 {
+            let word: UInt64 = text.loadUnaligned(fromByteOffset: position, as: UInt64.self).littleEndian
+            let marks: UInt64 =
+                word.marks(below: UInt8(ascii: " ")) | word.marks(above: UInt8(ascii: "~"))
+                | word.marks(equalTo: UInt8(ascii: "\\"))
+            let count: Int = marks.trailingZeroBitCount / 8
+            write(first: count, bytesOf: word)
+            position += count
+            if marks != 0 { break }
+        }
+        return position
+    }
+
     private mutating func writeEscape(for byte: UInt8) {
         switch Unicode.Scalar(byte) {
         case "\"": write(#"\""#)
@@ -44,12 +62,17 @@ extension TextWriter {
     }
 }
 
-/// A mark is the high bit of a byte that matches. Only the lowest is certain, because a borrow may set later ones.
+/// A mark is the high bit of a byte that matches. Only the lowest is certain, because a carry may set later ones.
 extension UInt64 {
     private static let lowBits: UInt64 = 0x0101_0101_0101_0101
 
     fileprivate func marks(below byte: UInt8) -> UInt64 {
         (self &- Self.lowBits &* UInt64(byte)) & ~self & (Self.lowBits << 7)
+    }
+
+    /// - Parameter byte: below 128.
+    fileprivate func marks(above byte: UInt8) -> UInt64 {
+        ((self &+ Self.lowBits &* UInt64(127 - byte)) | self) & (Self.lowBits << 7)
     }
 
     fileprivate func marks(equalTo byte: UInt8) -> UInt64 { (self ^ (Self.lowBits &* UInt64(byte))).marks(below: 1) }

@@ -29,4 +29,23 @@ import VikClientCommands
         ]
         for (bytes, text) in cases { #expect(KeyEncoding.text.text(of: Data(bytes)) == text) }
     }
+
+    @Test func aCharacterIsShownTheSameAtEveryPositionOfALongText() {
+        for character in (0...0xFF).map({ String(Unicode.Scalar($0)!) }) + ["\u{202E}", "😀"] {
+            let alone = KeyEncoding.text.text(of: Data(character.utf8))
+            for position in 0...20 {
+                let before = String(repeating: "~", count: position)
+                let after = String(repeating: " ", count: 20 - position)
+                let text = KeyEncoding.text.text(of: Data((before + character + after).utf8))
+                #expect(text == before + alone + after)
+            }
+        }
+    }
+
+    @Test func base64AgreesWithFoundationAtEveryLength() {
+        for count in 0...40 {
+            let bytes = Data((0..<count).map { UInt8(truncatingIfNeeded: 251 - 37 * $0) })
+            #expect(KeyEncoding.base64.text(of: bytes) == bytes.base64EncodedString())
+        }
+    }
 }

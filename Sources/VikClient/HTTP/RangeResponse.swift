@@ -13,7 +13,7 @@ struct RangeResponse: ResponseObject {
     var keySize: Int?
     var nextPath: String?
 
-    mutating func read(_ name: String, from json: inout ResponseReader) throws(VikError) {
+    mutating func read(_ name: FieldName, from json: inout ResponseReader) throws(VikError) {
         switch name {
         case "items": items = try json.objects()
         case "prefixes": prefixes = try json.array { json throws(VikError) in try json.base64() }
@@ -27,7 +27,7 @@ struct RangeResponse: ResponseObject {
 }
 
 extension EntryBody: ResponseObject {
-    mutating func read(_ name: String, from json: inout ResponseReader) throws(VikError) {
+    mutating func read(_ name: FieldName, from json: inout ResponseReader) throws(VikError) {
         switch name {
         case "key": key = try json.base64()
         case "value": value = try json.base64()

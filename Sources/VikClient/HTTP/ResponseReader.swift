@@ -12,7 +12,7 @@ package protocol ResponseObject {
     init()
 
     /// Reads the value of a field, or skips it, since later releases may add fields.
-    mutating func read(_ name: String, from json: inout ResponseReader) throws(VikError)
+    mutating func read(_ name: FieldName, from json: inout ResponseReader) throws(VikError)
 }
 
 extension ResponseObject {
@@ -20,6 +20,17 @@ extension ResponseObject {
         self = try body.withUnsafeReadableBytes { bytes in
             Result { () throws(VikError) in try ResponseReader.read(bytes.assumingMemoryBound(to: UInt8.self)) }
         }.get()
+    }
+}
+
+/// The name of the field that is being read, for a `switch`. Making and comparing strings would take longer than
+/// reading most values. It points into the response, so it must not be stored.
+package struct FieldName {
+    fileprivate let bytes: UnsafeBufferPointer<UInt8>
+
+    @inline(__always)
+    package static func ~= (pattern: StaticString, name: FieldName) -> Bool {
+        name.bytes.count == pattern.utf8CodeUnitCount && name.bytes.span.hasPrefix(pattern)
     }
 }
 
@@ -69,12 +80,13 @@ package struct ResponseReader {
         return object
     }
 
-    private mutating func nextField(isFirst: Bool) throws(VikError) -> (name: String, isNull: Bool)? {
-        try parse { parser, bytes throws(Malformed) in
+    private mutating func nextField(isFirst: Bool) throws(VikError) -> (name: FieldName, isNull: Bool)? {
+        let text: UnsafeBufferPointer<UInt8> = bytes
+        return try parse { parser, bytes throws(Malformed) in
             let closing = UInt8(ascii: "}")
             if isFirst { try parser.beginObject(bytes) }
             if !isFirst || parser.peek(bytes) == closing, try parser.endsList(closing, in: bytes) { return nil }
-            let name: String = try parser.readText(bytes)
+            let name = FieldName(bytes: UnsafeBufferPointer(rebasing: text[try parser.readString(bytes).range]))
             try parser.expect(UInt8(ascii: ":"), in: bytes)
             return (name, parser.skipNull(bytes))
         }
@@ -101,11 +113,11 @@ package struct ResponseReader {
         try parse { parser, bytes throws(Malformed) in try parser.readText(bytes) }
     }
 
-    mutating func base64() throws(VikError) -> Data {
+    package mutating func base64() throws(VikError) -> Data {
         try parse { parser, bytes throws(Malformed) in
             try parser.withText(of: try parser.readString(bytes), in: bytes) { text throws(Malformed) in
-                guard let decoded = try? Base64.decode(text, .standard) else { throw Malformed() }
-                return Data(decoded)
+                guard let data = try? Data(base64: text) else { throw Malformed() }
+                return data
             }
         }
     }
@@ -127,5 +139,18 @@ package struct ResponseReader {
 
     package mutating func skip() throws(VikError) {
         try parse { parser, bytes throws(Malformed) in try parser.skipValue(bytes) }
+    }
+}
+
+extension Data {
+    /// Foundation's decoder would need a copy of the text.
+    fileprivate init(base64 text: Span<UInt8>) throws {
+        self.init(count: try Base64.decodedCount(text))
+        try withUnsafeMutableBytes { (memory: UnsafeMutableRawBufferPointer) in
+            let buffer: UnsafeMutableBufferPointer<UInt8> = memory.assumingMemoryBound(to: UInt8.self)
+            var output = OutputSpan(buffer: buffer, initializedCount: 0)
+            try Base64.decode(text, .standard, into: &output)
+            _ = output.finalize(for: buffer)
+        }
     }
 }

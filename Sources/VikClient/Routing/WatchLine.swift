@@ -8,7 +8,7 @@ struct WatchLine: Sendable {
             var reason: String?
             var entry = EntryBody()
 
-            mutating func read(_ name: String, from json: inout ResponseReader) throws(VikError) {
+            mutating func read(_ name: FieldName, from json: inout ResponseReader) throws(VikError) {
                 switch name {
                 case "op": op = try json.text()
                 case "reason": reason = try json.text()
@@ -25,7 +25,7 @@ struct WatchLine: Sendable {
         /// An item of the initial state.
         var entry = EntryBody()
 
-        mutating func read(_ name: String, from json: inout ResponseReader) throws(VikError) {
+        mutating func read(_ name: FieldName, from json: inout ResponseReader) throws(VikError) {
             switch name {
             case "type": type = try json.text()
             case "id": id = try json.number() as UInt64

@@ -1,5 +1,6 @@
 import Logging
 import NIOCore
+import VikText
 
 /// Reads a watch without gaps or duplicates: when a stream ends, it resumes at the next endpoint.
 struct WatchReader: Sendable {
@@ -114,9 +115,12 @@ struct WatchReader: Sendable {
     /// Nil once the stream has ended.
     private mutating func readLine() async throws(VikError) -> ByteBuffer? {
         while true {
-            if let end = received.readableBytesView.dropFirst(searched).firstIndex(of: UInt8(ascii: "\n")) {
+            let end: Int? = received.withUnsafeReadableBytes { [searched] bytes in
+                bytes.assumingMemoryBound(to: UInt8.self).span.firstOffset(of: UInt8(ascii: "\n"), from: searched)
+            }
+            if let end {
                 searched = 0
-                return received.readSlice(length: end + 1 - received.readerIndex)
+                return received.readSlice(length: end + 1)
             }
             searched = received.readableBytes
             guard searched <= NodeConnection.maxBodyBytes else { throw .unexpectedResponse() }

@@ -2,6 +2,7 @@ import ArgumentParser
 import FoundationEssentials
 import VikClient
 import VikCommandLine
+import VikWire
 
 /// `vikdb diff`: shows how values differ between two points.
 struct DiffCommand: RemoteCommand {
@@ -36,14 +37,13 @@ struct DiffCommand: RemoteCommand {
             if !page.items.isEmpty { isEmpty = false }
             switch selection.output {
             case .text: try StandardOutput.write(lines: page.items.flatMap(lines(of:)))
-            case .json: try StandardOutput.write(lines: page.items.map(jsonLine(of:)))
+            case .json:
+                var json = JSONWriter()
+                for item in page.items { item.after.writeLine(to: &json, before: item.before, hasValues: true) }
+                try StandardOutput.write(json.bytes)
             }
         }
         if isEmpty, let hint = try await selection.hintAtFolder(db) { StandardError.warn("diff", hint) }
-    }
-
-    private func jsonLine(of difference: VikClient.Difference) -> String {
-        difference.after.jsonLine(before: difference.before, hasValues: true)
     }
 
     /// The diff of one key. A key that does not exist is compared as an empty text.

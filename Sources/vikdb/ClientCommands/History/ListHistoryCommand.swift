@@ -3,6 +3,7 @@ import FoundationEssentials
 import Glibc
 import VikClient
 import VikCommandLine
+import VikWire
 
 /// `vikdb history`: lists the changes to keys, or forgets them.
 struct ListHistoryCommand: RemoteCommand {
@@ -75,18 +76,21 @@ struct ListHistoryCommand: RemoteCommand {
         var pages = scan.makeAsyncIterator()
         var lastKey: VikBytes? = nil
         var oldest: UInt64 = 0
+        // Reading a flag takes as long as writing a line.
+        let (isJSON, hasValues) = (selection.output == .json, !isKeysOnly)
         while left > 0, let page = try await pages.nextPage() {
             var lines: [String] = []
+            var json = JSONWriter()
             for revision in page.items.prefix(left) {
-                if selection.output == .json {
-                    lines.append(revision.jsonLine(hasValues: !isKeysOnly))
+                if isJSON {
+                    revision.writeLine(to: &json, hasValues: hasValues)
                 } else {
                     if revision.key != lastKey { lines.append(Terminal.bold(selection.text(of: revision.key))) }
                     lines.append(line(of: revision))
                 }
                 lastKey = revision.key
             }
-            try StandardOutput.write(lines: lines)
+            try isJSON ? StandardOutput.write(json.bytes) : StandardOutput.write(lines: lines)
             left -= page.items.count
             oldest = page.oldest
         }

@@ -30,8 +30,8 @@ extension VikClient.Revision {
 
 extension VikClient.Revision {
     /// Unlike in the HTTP API, `expires` also stands for a lease.
-    func jsonLine(before: VikClient.Revision? = nil, hasValues: Bool) -> String {
-        JSONWriter.text { json in
+    func writeLine(to json: inout JSONWriter, before: VikClient.Revision? = nil, hasValues: Bool) {
+        json.object { json in
             if let before {
                 json.object("before") { json in
                     if before.expires { json.field("expires", true) }
@@ -50,6 +50,7 @@ extension VikClient.Revision {
             json.field("value", data: hasValues ? value?.data : nil)
             json.field("version", version)
         }
+        json.endLine()
     }
 }
 

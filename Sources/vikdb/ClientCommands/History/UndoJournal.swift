@@ -80,7 +80,7 @@ private struct EventLine: ResponseObject {
         var version: UInt64?
         var path: String?
 
-        mutating func read(_ name: String, from json: inout ResponseReader) throws(VikError) {
+        mutating func read(_ name: FieldName, from json: inout ResponseReader) throws(VikError) {
             switch name {
             case "_0": positions = try json.array { json throws(VikError) in try json.number() as Int }
             case "version": version = try json.number() as UInt64
@@ -95,7 +95,7 @@ private struct EventLine: ResponseObject {
     /// Nil for a damaged line.
     var event: UndoJournal.Event? { events.count == 1 ? events[0] : nil }
 
-    mutating func read(_ name: String, from json: inout ResponseReader) throws(VikError) {
+    mutating func read(_ name: FieldName, from json: inout ResponseReader) throws(VikError) {
         let details: Details = try json.object()
         let event: UndoJournal.Event?
         switch (name, details.positions, details.version) {

@@ -60,7 +60,7 @@ package enum KeyEncoding: String, CaseIterable, ExpressibleByArgument {
                 let byte = Int(bytes[position])
                 if byte < lookedUpBytes {
                     text.write(first: replacements[byte].count, bytesOf: replacements[byte].word)
-                    position += 1
+                    position = isText ? text.writePrintable(bytes, from: position + 1) : position + 1
                     continue
                 }
                 var decoder = UTF8()

@@ -169,14 +169,16 @@ struct ScanCommand: RemoteCommand {
     }
 
     private func text(of entries: ArraySlice<VikClient.Entry>) -> ByteBuffer {
-        if output == .json { return json(of: entries) }
+        // Reading a flag takes as long as writing a line.
+        let (output, keyEncoding, keysOnly) = (output, keys.keyEncoding, keysOnly)
+        if output == .json { return Self.json(of: entries, keysOnly: keysOnly) }
         var text = ByteBuffer()
         for entry in entries {
             if output == .raw {
                 (keysOnly ? entry.key : entry.value).data.withUnsafeBytes { _ = text.writeBytes($0) }
                 continue
             }
-            keys.keyEncoding.write(entry.key.data, to: &text)
+            keyEncoding.write(entry.key.data, to: &text)
             if !keysOnly {
                 text.writeStaticString("\t")
                 output.encoding.write(entry.value.data, to: &text)
@@ -186,7 +188,7 @@ struct ScanCommand: RemoteCommand {
         return text
     }
 
-    private func json(of entries: ArraySlice<VikClient.Entry>) -> ByteBuffer {
+    private static func json(of entries: ArraySlice<VikClient.Entry>, keysOnly: Bool) -> ByteBuffer {
         var json = JSONWriter()
         for entry in entries {
             json.beginObject()

@@ -129,6 +129,8 @@ struct WatchCommand: RemoteCommand {
             try watch(db).events(initialState: initial), hasValues: !keysOnly, isResumed: since != nil,
             spoolsState: handler != nil)
         var left = limit ?? .max
+        // Reading a flag takes as long as writing a line.
+        let (output, keyEncoding) = (output, keys.keyEncoding)
         do {
             while left > 0, let line = try await stream.next() {
                 if output == .json, handler == nil {
@@ -138,7 +140,11 @@ struct WatchCommand: RemoteCommand {
                 }
                 var text = ByteBuffer()
                 for event in line.events where left > 0 {
-                    if handler == nil { write(event, to: &text) } else { try await handler?.run(for: event) }
+                    if handler == nil {
+                        Self.write(event, as: output, keyEncoding, to: &text)
+                    } else {
+                        try await handler?.run(for: event)
+                    }
                     if event.name != .reset { left -= 1 }
                 }
                 if text.readableBytes > 0 { try StandardOutput.write(text) }
@@ -167,7 +173,9 @@ struct WatchCommand: RemoteCommand {
         return keysOnly ? watch.keysOnly() : watch
     }
 
-    private func write(_ event: WatchEvent, to text: inout ByteBuffer) {
+    private static func write(
+        _ event: WatchEvent, as output: OutputFormat, _ keyEncoding: KeyEncoding, to text: inout ByteBuffer
+    ) {
         if output == .raw {
             event.value?.withUnsafeBytes { _ = text.writeBytes($0) }
             return
@@ -175,7 +183,7 @@ struct WatchCommand: RemoteCommand {
         text.writeString(event.name.rawValue)
         if let key = event.key {
             text.writeStaticString("\t")
-            keys.keyEncoding.write(key, to: &text)
+            keyEncoding.write(key, to: &text)
         }
         if let value = event.value {
             text.writeStaticString("\t")

@@ -159,7 +159,7 @@ let package = Package(
         testSupport("Service", ["VikService"]),
         testSupport("Network", ["VikNetwork", nioPosix, nioSSL]),
         testSupport("Transport", ["VikTransport", nioPosix, logging]),
-        testSupport("Fuzz", layers + ["VikStorageTestSupport", nioEmbedded, logging]),
+        testSupport("Fuzz", layers + ["VikClientCommands", "VikStorageTestSupport", nioEmbedded, logging]),
         .target(
             name: "VikSimulator",
             dependencies: ["VikDB", "VikStorageTestSupport", "VikServiceTestSupport", nioCore, nioEmbedded, logging]

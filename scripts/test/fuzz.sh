@@ -2,14 +2,14 @@
 # Runs libFuzzer, with the address sanitizer, on each family of parsers in turn. It builds in .build-fuzz, and keeps
 # each target's corpus, log and failing inputs there.
 #
-#     scripts/test/fuzz.sh [--minutes N] [TARGET...]    frames, http, log, tables, backups or archives; by default all
+#     scripts/test/fuzz.sh [--minutes N] [TARGET...]    frames, http, json, log, tables, backups, archives; by default all
 #     scripts/test/fuzz.sh --replay TARGET FILE         runs one saved input again
 set -euo pipefail
 root=$(cd "$(dirname "$0")/../.." && pwd)
 build=$root/.build-fuzz
 program=$build/release/VikFuzz
 
-all_targets=(frames http log tables backups archives)
+all_targets=(frames http json log tables backups archives)
 
 fail() {
     echo "$1" >&2

@@ -2,6 +2,7 @@
 package enum FuzzTarget: String, CaseIterable, Sendable {
     case frames
     case http
+    case json
     case log
     case tables
     case backups
@@ -11,6 +12,7 @@ package enum FuzzTarget: String, CaseIterable, Sendable {
         switch self {
         case .frames: WireProperties.all
         case .http: RequestParsingProperties.all + GatewayProperties.all
+        case .json: JSONProperties.all
         case .log: try StoreProperties.log()
         case .tables: try StoreProperties.tables()
         case .backups: try BackupProperties.all()

@@ -14,8 +14,8 @@ public struct VikBytes: Hashable, Sendable, ExpressibleByStringInterpolation, Cu
     public var data: Data
 
     public init(_ bytes: some Sequence<UInt8>) { data = Data(bytes) }
-    /// Shares the bytes, unless they are a slice, whose indices would not begin at zero.
-    fileprivate init(sharing data: Data) { self.data = data.startIndex == 0 ? data : Data(data) }
+    /// Makes no copy. That is not safe for a caller's data, which may borrow its memory or be a slice.
+    init(decoded data: Data) { self.data = data }
     public init(stringLiteral text: String) { self.init(text.utf8) }
 
     /// Hashes all bytes. `Data` hashes only the first 80, which keys in one deep folder share.
@@ -63,7 +63,7 @@ extension [UInt8]: VikBytesConvertible {
 }
 
 extension Data: VikBytesConvertible {
-    public var vikBytes: VikBytes { VikBytes(sharing: self) }
+    public var vikBytes: VikBytes { VikBytes(self) }
 }
 
 extension VikBytesConvertible {

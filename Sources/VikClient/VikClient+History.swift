@@ -313,9 +313,10 @@ private struct RevisionBody: ResponseObject, Sendable {
             throw .unexpectedResponse()
         }
         // A put has no value in a response with keys only.
-        let value: VikBytes? = op == "delete" ? nil : (entry.value ?? Data()).vikBytes
+        let value: VikBytes? = op == "delete" ? nil : VikBytes(decoded: entry.value ?? Data())
         return VikClient.Revision(
-            key: key.vikBytes, value: value, version: version, author: token, expires: expires || entry.lease != nil,
-            timestamp: time, hasLease: entry.lease != nil, index: touched ?? version)
+            key: VikBytes(decoded: key), value: value, version: version, author: token,
+            expires: expires || entry.lease != nil, timestamp: time, hasLease: entry.lease != nil,
+            index: touched ?? version)
     }
 }

@@ -268,11 +268,12 @@ struct EntryBody: Decodable {
     var omitted: Bool?
 
     func entry(key known: VikBytes? = nil, hasValue: Bool = true) throws(VikError) -> VikClient.Entry {
-        guard let key = known ?? key?.vikBytes, let value = hasValue ? value : Data(), let version else {
+        guard let key = known ?? key.map(VikBytes.init(decoded:)), let value = hasValue ? value : Data(), let version
+        else {
             throw .unexpectedResponse()
         }
         var entry = VikClient.Entry(
-            key: key, value: value.vikBytes, version: version, expiresIn: expiresIn.map { .seconds($0) },
+            key: key, value: VikBytes(decoded: value), version: version, expiresIn: expiresIn.map { .seconds($0) },
             lease: lease.map(VikClient.Lease.init))
         entry.history = VikClient.History(created: created, writes: writes)
         return entry

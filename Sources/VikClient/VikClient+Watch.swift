@@ -65,8 +65,8 @@ extension VikClient {
                 case (_, "lease"): .leaseEnded
                 default: .delete
                 }
-            key = (change.entry.key ?? Data()).vikBytes
-            value = change.entry.value?.vikBytes
+            key = VikBytes(decoded: change.entry.key ?? Data())
+            value = change.entry.value.map(VikBytes.init(decoded:))
             self.version = version
             history = History(created: change.entry.created, writes: change.entry.writes)
             expiresIn = change.entry.expiresIn.map { .seconds($0) }

@@ -5,13 +5,14 @@ import VikClient
 import VikClientCommands
 import VikGateway
 
-/// The readers of JSON other than those of requests. What they accept means the same to Foundation.
+/// The readers of JSON other than those of requests.
 enum JSONProperties {
     static var all: [FuzzProperty] { [syntax, folderFile, response] }
 
     /// Foundation rejects deeper nesting, although the grammar allows it.
     private static let maxBrackets: Int = 500
 
+    /// Foundation accepts it too.
     private static var syntax: FuzzProperty {
         let samples: [String] = [#"{"a": [1, -0.5e+10, true, null], "é\n\u00e9": {}}"#, #"[[], "\"", false]"#, "0"]
         return FuzzProperty("syntax", samples: bytes(of: samples), rejection: FuzzProperty.Rejection.self) { input in
@@ -27,6 +28,7 @@ enum JSONProperties {
         init(from decoder: any Decoder) {}
     }
 
+    /// Foundation reads the same keys and values.
     private static var folderFile: FuzzProperty {
         let samples: [String] = [
             "{\r\n  \"a/b\": \"one\\ntwo\",\r\n  \"a/é\": \"\"\r\n}\r\n", #"{"a\/\ud83d\ude00":"\u0000\""}"#,
@@ -47,6 +49,7 @@ enum JSONProperties {
         }
     }
 
+    /// What was read is the same after Foundation has written it again.
     private static var response: FuzzProperty {
         let samples: [String] = [
             #"{"items":[{"key":"YQ==","version":18446744073709551615},{"key":"","number":-7}],"next":"/kv?a=\u0062"}"#,

@@ -90,7 +90,6 @@ struct MemtableTests {
         }
     }
 
-    /// A flush writes one version of a key.
     @Test func oneStepSkipsAllOlderVersionsOfAKey() throws {
         for seed in Seeds.list(5) {
             var random = SplitMix64(seed: seed)
@@ -119,6 +118,7 @@ struct MemtableTests {
         }
     }
 
+    /// A flush writes one version of a key.
     @Test func tombstonesCountOnceForEachKey() {
         let memtable = Memtable(capacity: 1 << 16)
         for index in 1...10 as ClosedRange<LogIndex> { insert(memtable, [5], nil, index: index) }

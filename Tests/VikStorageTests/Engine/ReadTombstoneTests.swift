@@ -35,7 +35,8 @@ import VikWire
         try log.bringUp(engine)
         let query = RangeQuery(start: [], end: [], limit: 1, maxBytes: .max, isDescending: isDescending)
         let pages = try (0..<4).map { _ in try engine.page(query, in: engine.view()).items.map(\.key) }
-        #expect(pages == [[], [], [live], [live]])
+        // Going forwards, one step passes both a tombstone and the put that it hides.
+        #expect(pages == [[], isDescending ? [] : [live], [live], [live]])
     }
 
     /// The reader's view is older than some puts, so the run that it reports is no longer empty.

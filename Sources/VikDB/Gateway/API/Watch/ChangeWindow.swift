@@ -4,8 +4,8 @@ import VikWire
 
 /// The changes of consecutive log entries, shared by all watchers that need them. Bound to one event loop.
 package final class ChangeWindow {
-    /// Searching the window for each range of a filter needs the window sorted. That pays only if it has this many
-    /// times more changes than the filter has ranges.
+    /// Searching the window for each range of a filter needs the window sorted. That can pay only if it has this
+    /// many times more changes than the filter has ranges.
     private static let minChangesPerRange: Int = 16
 
     /// The window covers the entries after `start`, up to and including `through`.
@@ -23,7 +23,7 @@ package final class ChangeWindow {
     }
 
     /// The comparisons of all matches that went through the changes one by one. Sorting pays only after as many as it
-    /// takes itself, which a window with one watcher never reaches.
+    /// takes itself.
     private var linearComparisons: Int = 0
 
     package init(_ batch: ChangeBatch, after start: LogIndex, hasPrevious: Bool = false) {

@@ -21,7 +21,7 @@ package final class MemtableCursor: Cursor {
     }
 
     package override func skipOlderVersions() throws(StorageError) {
-        move(to: nodes.next(nodes.oldestVersion(of: node), 0))
+        move(to: nodes.next(nodes.oldestVersion(of: node), 0), isSkipping: true)
     }
 
     package override func seek(before target: UnsafeRawBufferPointer) throws(StorageError) {
@@ -36,13 +36,14 @@ package final class MemtableCursor: Cursor {
         move(to: memtable.lastNode(before: key))
     }
 
-    private func move(to node: UInt32) {
+    private func move(to node: UInt32, isSkipping: Bool = false) {
         self.node = node
         isValid = node != 0
         guard isValid else { return }
         key = nodes.key(of: node)
         value = nodes.value(of: node)
         // Neighbours in the list are far apart in memory.
-        nodes.prefetch(after: node)
+        let oldest: UInt32 = nodes.oldestVersion(of: node)
+        if isSkipping, oldest != node { nodes.prefetch(oldest, 0) } else { nodes.prefetch(after: node) }
     }
 }

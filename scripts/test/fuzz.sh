@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# Runs libFuzzer, with the address sanitizer, on each family of parsers in turn. It builds in .build-fuzz, and keeps
-# each target's corpus, log and failing inputs there.
+# Runs libFuzzer, with the address sanitizer, on each family of parsers in turn, or on those named. It builds in
+# .build-fuzz, and keeps each target's corpus, log and failing inputs there.
 #
-#     scripts/test/fuzz.sh [--minutes N] [TARGET...]    frames, http, json, log, tables, backups, archives; by default all
+#     scripts/test/fuzz.sh [--minutes N] [TARGET...]    frames, http, json, log, tables, backups or archives
 #     scripts/test/fuzz.sh --replay TARGET FILE         runs one saved input again
 set -euo pipefail
 root=$(cd "$(dirname "$0")/../.." && pwd)

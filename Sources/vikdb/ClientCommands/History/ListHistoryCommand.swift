@@ -77,7 +77,8 @@ struct ListHistoryCommand: RemoteCommand {
         var lastKey: VikBytes? = nil
         var oldest: UInt64 = 0
         // Reading a flag takes as long as writing a line.
-        let (isJSON, hasValues) = (selection.output == .json, !isKeysOnly)
+        let isJSON: Bool = selection.output == .json
+        let hasValues: Bool = !isKeysOnly
         while left > 0, let page = try await pages.nextPage() {
             var lines: [String] = []
             var json = JSONWriter()

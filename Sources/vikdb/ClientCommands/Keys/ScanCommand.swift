@@ -170,7 +170,9 @@ struct ScanCommand: RemoteCommand {
 
     private func text(of entries: ArraySlice<VikClient.Entry>) -> ByteBuffer {
         // Reading a flag takes as long as writing a line.
-        let (output, keyEncoding, keysOnly) = (output, keys.keyEncoding, keysOnly)
+        let output: OutputFormat = output
+        let keyEncoding: KeyEncoding = keys.keyEncoding
+        let keysOnly: Bool = keysOnly
         if output == .json { return Self.json(of: entries, keysOnly: keysOnly) }
         var text = ByteBuffer()
         for entry in entries {

@@ -130,7 +130,8 @@ struct WatchCommand: RemoteCommand {
             spoolsState: handler != nil)
         var left = limit ?? .max
         // Reading a flag takes as long as writing a line.
-        let (output, keyEncoding) = (output, keys.keyEncoding)
+        let output: OutputFormat = output
+        let keyEncoding: KeyEncoding = keys.keyEncoding
         do {
             while left > 0, let line = try await stream.next() {
                 if output == .json, handler == nil {

@@ -28,7 +28,8 @@ SECONDS = 60
 
 
 def measure(language: str, cluster: Cluster) -> bool:
-    with contextlib.closing(scenarios.ClientProcess(scenarios.driver_command(language), cluster.endpoints)) as client:
+    command = scenarios.driver_command(language, detects_races=False)
+    with contextlib.closing(scenarios.ClientProcess(command, cluster.endpoints)) as client:
         client("hold", f"{language}/held/", HELD_LOCKS, TTL)
         client.wait_until_holding(HELD_LOCKS)
         time.sleep(TTL)

@@ -36,21 +36,22 @@ def race_flags():
 
 
 @functools.cache
-def build_go_driver():
+def build_go_driver(detects_races):
     environment = go_environment()
     GO_BUILDS.mkdir(exist_ok=True)
     # Several test processes may build it at once.
     own = GO_BUILDS / f"driver-{os.getpid()}"
-    command = ["go", "build", *race_flags(), "-o", own, "./internal/driver"]
+    flags = race_flags() if detects_races else []
+    command = ["go", "build", *flags, "-o", own, "./internal/driver"]
     subprocess.run(command, cwd=GO_CLIENT, env=environment, check=True)
-    return own.replace(GO_BUILDS / "driver")
+    return own.replace(GO_BUILDS / "".join(["driver", *flags]))
 
 
-def driver_command(language):
+def driver_command(language, detects_races=True):
     if language == "python":
         return [sys.executable, Path(__file__).with_name("scenario_driver.py")]
     if language == "go":
-        return ["env", "GORACE=halt_on_error=1", build_go_driver()]
+        return ["env", "GORACE=halt_on_error=1", build_go_driver(detects_races)]
     program = shutil.which("VikScenarioDriver")
     assert program, "run scripts/build/swift-build.sh --product VikScenarioDriver first"
     return [program]

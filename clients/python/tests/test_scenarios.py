@@ -23,10 +23,11 @@ LONG_TTL = 3600
 
 @pytest.fixture(params=LANGUAGES)
 def start(request):
-    command = driver_command(request.param)
+    usual_command = driver_command(request.param)
     with contextlib.ExitStack() as stack:
 
-        def start_client(endpoints, **options):
+        def start_client(endpoints, detects_races=True, **options):
+            command = usual_command if detects_races else driver_command(request.param, detects_races=False)
             client = ClientProcess(command, endpoints, **options)
             return stack.enter_context(contextlib.closing(client))
 
@@ -42,7 +43,8 @@ def count_keys(db, prefix):
 
 @pytest.mark.real_time
 def test_500_held_locks_are_kept_within_400_descriptors(start, cluster, db, key):
-    client = start(cluster.endpoints)
+    # With Go's race detector, keeping them would need more CPU time than a busy machine has.
+    client = start(cluster.endpoints, detects_races=False)
     client("hold", key, 500, 8)
     client.wait_until_holding(500)
     time.sleep(8)

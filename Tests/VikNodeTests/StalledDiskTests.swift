@@ -103,6 +103,30 @@ import VikWire
         #expect(!node.core.isLeader && node.status.diskStall != nil)
     }
 
+    /// The commit index is saved on the same lane, so a disk that is merely slow puts a write two syncs behind.
+    @Test func timeBehindAVoterCountsFromTheEndOfHousekeeping() throws {
+        let node = try ShellHarness(members: 3)
+        node.elect()
+        while node.waitingJobs(.log) == 0 {
+            node.acknowledge(from: 2, 3)
+            node.tick(1, running: [.apply, .read])
+        }
+        _ = node.put([1])
+        func waitForSlowSync() {
+            for _ in 0..<RaftOptions().electionTimeouts.upperBound.ticks * 3 / 4 where node.core.isLeader {
+                node.tick(1, running: [.apply, .read])
+                let reply = AppendReply(term: node.core.term, outcome: .matched(node.core.lastIndex))
+                for number in [2, 3] where node.core.isLeader { node.step(.appendReply(reply), from: number) }
+            }
+        }
+        waitForSlowSync()
+        node.runOldest(.log)
+        waitForSlowSync()
+        #expect(node.core.isLeader && node.core.isDiskStalled)
+        waitForSlowSync()
+        #expect(!node.core.isLeader)
+    }
+
     /// Ticks without the engine, while the other members acknowledge everything but decline to take over.
     ///
     /// - Returns: the number of leadership transfers that began.

@@ -130,6 +130,7 @@ extension NodeShell {
 
     func measured(bytes: UInt64, files: UInt64) {
         upkeep.ended()
+        core.logMadeProgress()
         disk.measured(bytes: bytes, files: files)
         installation.measured(disk, core: &core)
         diskChanged()

@@ -15,7 +15,7 @@ final class SimulatedLane {
     var hangsUntil: UInt64 = 0
     /// Until then jobs take this many times as long.
     var slowdown: (factor: UInt64, until: UInt64) = (1, 0)
-    /// Until then each job takes this much longer.
+    /// Until then each job that uses the disk takes this much longer.
     var delay: (time: UInt64, until: UInt64) = (0, 0)
     /// When the last job that has a thread will finish, and when the last result reaches the node.
     var busyUntil: UInt64 = 0
@@ -84,8 +84,7 @@ extension Simulation {
                 case .disk, .snapshot, .compress, .check: draw(10...5_000)
                 }
             let longer = isFaulty && profile.hasSlowJobs && chance(1) ? draw(10_000...200_000) : 0
-            let delay = now < lane.delay.until ? lane.delay.time : 0
-            occupy(lane, of: process, for: lane.duration(of: duration, at: now) + longer + delay) { [unowned self] in
+            occupy(lane, of: process, for: lane.duration(of: duration, at: now) + longer) { [unowned self] in
                 runJob(on: lane, of: process)
             }
         }
@@ -131,6 +130,7 @@ extension Simulation {
         if now < lane.slowdown.until { coverage[.jobsSlowed] += 1 }
         let before = writtenBytes(of: process)
         let readsBefore = process.node.disk.readCount
+        let callsBefore = process.node.disk.callCount
         lane.running.remove(at: Int.random(in: lane.running.indices, using: &random)).run()
         let readsInOrder = [.log, .background, .snapshot, .watch, .check].contains(lane.lane)
         let reads = readsInOrder ? 0 : process.node.disk.readCount - readsBefore
@@ -142,8 +142,9 @@ extension Simulation {
         let bytes = max(before, writtenBytes(of: process)) - before
         // Only now is it known how much the job has read and written.
         let work = bytes * profile.nanosecondsPerByte[lane.lane, default: 0] / 1_000
+        let delay = now < lane.delay.until && process.node.disk.callCount > callsBefore ? lane.delay.time : 0
         lane.lastJob = now
-        occupy(lane, of: process, for: lane.duration(of: work, at: now), reads: reads) { [unowned self] in
+        occupy(lane, of: process, for: lane.duration(of: work, at: now) + delay, reads: reads) { [unowned self] in
             queue(followUps, of: process)
             for input in inputs { post(input, from: lane, of: process) }
             lane.freeThreads += 1

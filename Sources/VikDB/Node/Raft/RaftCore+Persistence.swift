@@ -51,6 +51,11 @@ extension RaftCore {
         if candidacy?.ownVoteSequence != nil { becomeFollower(term: term, leader: nil) }
     }
 
+    /// The log has finished other work. A pending write may have been queued behind that, so it has not hung until now.
+    package mutating func logMadeProgress() {
+        if durability.isWriting, !isLogFull { leadership?.timeBehindVoter = .zero }
+    }
+
     /// There is space again.
     package mutating func logHasRoom() {
         logIsFullSince = nil

@@ -1,4 +1,5 @@
 import Testing
+import VikNode
 import VikServiceTestSupport
 import VikSimulator
 import VikTestSupport
@@ -38,6 +39,43 @@ extension ScenarioTests {
             }
         }
         if let violation = simulation.violation { Issue.record("seed \(seed): \(violation)") }
+    }
+
+    /// Only the leader has the entry that removes it, so the other voter can neither win nor tell it who it is.
+    @Test(arguments: 1...3 as ClosedRange<UInt64>, [false, true])
+    func leaderThatRestartsDuringItsOwnRemovalCompletesIt(seed: UInt64, hasJoinFlag: Bool) throws {
+        let simulation = cluster(2, seed: seed)
+        if hasJoinFlag { simulation.installFounders() }
+        let leader = try #require(simulation.startCluster())
+        let other = others(simulation, than: leader)[0]
+        simulation.run(for: 5 * Self.electionTime)
+        simulation.cut(from: leader, to: other)
+        simulation.ask(.remove(nodeName: simulation.nodes[leader].name), at: leader)
+        simulation.run(for: Self.electionTime)
+        try #require(simulation.core(of: leader)?.configuration?.members.count == 1)
+        simulation.crash(simulation.nodes[leader], keep: .all, restartAfter: 10_000)
+        simulation.heal()
+        try #require(simulation.awaitLeader(otherThan: [leader]) == other, "\(simulation.violation ?? "no leader")")
+        #expect(simulation.role(of: leader) == nil)
+        finish(simulation, seed: seed)
+    }
+
+    /// The leader is lost when only the follower that it removes has that entry. The other two are no majority of four.
+    @Test(arguments: 1...3 as ClosedRange<UInt64>)
+    func followerThatRestartsDuringItsRemovalStillCountsForAMajority(seed: UInt64) throws {
+        let simulation = cluster(4, seed: seed)
+        let leader = try #require(simulation.startCluster())
+        let peers = others(simulation, than: leader)
+        simulation.run(for: 5 * Self.electionTime)
+        simulation.split([[leader, peers[0]], peers])
+        simulation.ask(.remove(nodeName: simulation.nodes[peers[0]].name), at: leader)
+        simulation.run(for: Self.electionTime / 4)
+        try #require(simulation.core(of: peers[0])?.configuration?.members.count == 3)
+        simulation.crash(simulation.nodes[leader], restartAfter: nil)
+        simulation.crash(simulation.nodes[peers[0]], keep: .all, restartAfter: 10_000)
+        let new = try #require(simulation.awaitLeader(otherThan: [peers[0]]), "\(simulation.violation ?? "no leader")")
+        #expect(isWritten(simulation.awaitOutcome(of: simulation.put("k", at: new))))
+        finish(simulation, seed: seed)
     }
 
     /// A member's replacement disk is recorded while a voter is down; then only those two are left.

@@ -51,7 +51,7 @@ package struct StartPlanner {
     /// Nil for a standalone node.
     private let flags: NodeSettings.Replication?
     private let store: StoreID
-    /// The newest configuration in the stores, committed or not.
+    /// The configuration in the stores that identifies this node, committed or not.
     private let stored: Configuration?
     private var storedIndex: LogIndex = 0
     private var addressChanges: AddressChanges
@@ -69,8 +69,9 @@ package struct StartPlanner {
     }
 
     package init(_ flags: NodeSettings.Replication?, store: StoreID, _ opened: OpenedNode) {
-        self.init(flags, store: store, stored: opened.state.configurations.last?.configuration)
-        storedIndex = opened.state.configurations.last?.index ?? 0
+        let stored: IndexedConfiguration? = opened.state.configuration(identifying: store)
+        self.init(flags, store: store, stored: stored?.configuration)
+        storedIndex = stored?.index ?? 0
         addressChanges = addressChanges.resumed(from: opened.usedAddresses)
     }
 

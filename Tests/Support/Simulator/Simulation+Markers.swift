@@ -17,7 +17,7 @@ extension Simulation {
     }
 
     /// Gives the founders a file in place of `-cluster`, as `vikdb setup install` does.
-    func installFounders() {
+    package func installFounders() {
         for node in nodes where node.isFounder {
             node.isInstalled = true
             writeFoundersFile(on: node.disk)

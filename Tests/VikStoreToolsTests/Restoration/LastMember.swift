@@ -29,8 +29,10 @@ struct LastMember {
         return options
     }
 
-    /// - Parameter salt: makes another store with other values.
-    init(salt: UInt64 = 1) throws {
+    /// - Parameters:
+    ///   - salt: makes another store with other values.
+    ///   - removal: the index of an entry that removes this member.
+    init(salt: UInt64 = 1, removedAt removal: Int? = nil) throws {
         var random = SplitMix64(seed: salt)
         let identity = try LockedStore.open(
             walDirectory: Self.log, tableDirectory: Self.tables, fileSystem: fileSystem, using: &random)
@@ -44,6 +46,9 @@ struct LastMember {
         try log.append(Configuration(clusterID: Self.clusterID, members: members).encoded(), kind: .configuration)
         for number in 2...Self.last {
             switch number % 9 {
+            case _ where number == removal:
+                let others = Configuration(clusterID: Self.clusterID, members: Array(members.dropFirst()))
+                try log.append(others.encoded(), kind: .configuration)
             case 0: try log.delete("key\(number / 2 % 20)")
             case 1:
                 let key = Array("key\(number % 20)".utf8)

@@ -245,6 +245,26 @@ import VikWire
         #expect(RecoveryPlanner(facts, lost: ["2"], hasNoArchive: true, origin: nil).nextStep == step)
     }
 
+    /// Only this store has entry 20, which removes its member. Node 1 runs, and any further node is lost.
+    @Test(arguments: [(2, RecoveryPlanner.Step.reject(.majorityExists)), (3, .useStore)])
+    func memberThatIsBeingRemovedKeepsItsAddressButNotItsVote(size: Int, step: RecoveryPlanner.Step) {
+        let members = Operator(nodes: Array(repeating: .current, count: size), archive: nil).members(at: 1)
+        let configurations = [(1, members), (20, Array(members.dropFirst()))].map { index, members in
+            IndexedConfiguration(index: index, configuration: Configuration(clusterID: Self.original, members: members))
+        }
+        let store = RecoveryFacts.Store(
+            configurations, member: members[0].id, last: Node.current.last, committed: 19,
+            termStarts: [LogPlace(term: 2, index: 11)], canStart: true)
+        var facts = RecoveryFacts(nodeName: "0", store: store, archives: [])
+        facts.diallers = []
+        let end = LogEnd(term: 2, durableIndex: 19, durableTerm: 2, commitIndex: 19, commitTerm: 2)
+        facts.peers = ["h1:1": .store(.zero, end), "h2:1": .silent("")]
+        let planner = RecoveryPlanner(
+            facts, lost: members.dropFirst(2).map(\.nodeName), hasNoArchive: true, origin: nil)
+        #expect(planner.nextStep == step)
+        #expect(planner.ownMember?.address == "h0:1")
+    }
+
     @Test(arguments: [LogPlace(term: 2, index: 5), LogPlace(term: 3, index: 15), LogPlace(term: 1, index: 30)])
     func archiveOfAnotherHistoryWinsOnlyIfThisNodeIsNamedAsLost(archive: LogPlace) {
         var person = Operator(nodes: [.current, .down, .down], archive: archive, lost: ["1", "2"])

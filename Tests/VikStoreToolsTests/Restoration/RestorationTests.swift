@@ -242,8 +242,8 @@ import VikWire
         return try survivor(fileSystem).forceNewCluster(at: UnixTime(seconds: Self.time), using: &random)
     }
 
-    @Test func theLastMemberKeepsItsWholeLog() throws {
-        let source = try LastMember()
+    @Test(arguments: [nil, LastMember.committed + 1]) func theLastMemberKeepsItsWholeLog(removal: Int?) throws {
+        let source = try LastMember(removedAt: removal)
         do {
             let survivor = try survivor(source.fileSystem)
             #expect(
@@ -260,6 +260,12 @@ import VikWire
         #expect(new.identity == source.store && new.state.lastIndex == index && new.state.configurations.count == 1)
     }
 
+    @Test func memberWhoseRemovalIsCommittedIsNoSurvivor() throws {
+        let source = try LastMember(removedAt: LastMember.committed)
+        let error = #expect(throws: StorageError.self) { try survivor(source.fileSystem) }
+        #expect(error?.description.contains("does not belong to a current member") == true)
+    }
+
     @Test func runningNodesAndEmptyDirectoriesAreNoSurvivors() throws {
         let source = try LastMember()
         var random = SplitMix64(seed: 1)
@@ -274,9 +280,9 @@ import VikWire
     }
 
     /// A crash leaves the old member as it was, or a store on which no node starts before the recovery is finished.
-    @Test(.needsReleaseBuild, arguments: MemoryFileSystem.Keep.allCases)
-    func recoveryCrashesAtEveryCall(keep: MemoryFileSystem.Keep) throws {
-        let source = try LastMember()
+    @Test(.needsReleaseBuild, arguments: MemoryFileSystem.Keep.allCases, [nil, LastMember.committed + 1])
+    func recoveryCrashesAtEveryCall(keep: MemoryFileSystem.Keep, removal: Int?) throws {
+        let source = try LastMember(removedAt: removal)
         var random = SplitMix64(seed: 1)
         var former = 0
         var rejected = 0

@@ -289,6 +289,17 @@ package struct RestoredState: Sendable {
     package var configurations: [IndexedConfiguration] = []
 
     package init() {}
+
+    /// The configuration that says who the node with this store is (invariant 8). It is the newest, unless that removes
+    /// the node and is not known to be committed: the others may then still need its vote, or its log.
+    package func configuration(identifying store: StoreID) -> IndexedConfiguration? {
+        guard let newest = configurations.last, newest.index > hardState.commit,
+            let previous = configurations.dropLast().last,
+            let own = previous.configuration.members.first(where: { $0.store == store }),
+            newest.configuration.member(own.id) == nil
+        else { return configurations.last }
+        return previous
+    }
 }
 
 extension Message {

@@ -40,6 +40,15 @@ extension RecoveryFacts {
         /// The newest, committed or not.
         package var configuration: Configuration { configurations[configurations.count - 1].configuration }
 
+        /// Those of ``configuration``. If that removes this store's member, it is still listed, but not as a voter.
+        var members: [Member] {
+            guard configuration.member(member) == nil,
+                var own = configurations.dropLast().last?.configuration.member(member)
+            else { return configuration.members }
+            own.role = .learner
+            return configuration.members + [own]
+        }
+
         /// Nil if the log no longer has that entry.
         private func term(at index: LogIndex) -> Term? { termStarts.last { $0.index <= index }?.term }
 

@@ -97,7 +97,7 @@ package struct RecoveryPlanner {
     /// According to the newest copy that can be read here.
     private var members: [Member] {
         let archived = newerArchive.flatMap { facts.archives[$0].configuration }
-        return (archived ?? store?.configuration)?.members.filter { $0.address != Member.loneAddress } ?? []
+        return (archived?.members ?? store?.members)?.filter { $0.address != Member.loneAddress } ?? []
     }
 
     /// Nil on a machine that was added later.

@@ -13,7 +13,7 @@ package final class StoreRecovery {
     private let recovered: OpenedNode
     private let fileSystem: any FileSystem
     private let logOptions: LogOptions
-    /// The newest configuration in the log, committed or not.
+    /// The newest configuration in the log that has this store's member, committed or not.
     package let configuration: Configuration
     /// The member that this store belongs to.
     package let member: Member
@@ -62,7 +62,9 @@ package final class StoreRecovery {
         let recovered = try OpenedNode.open(
             logDirectory: store.logDirectory, tableDirectory: store.tableDirectory, fileSystem: fileSystem,
             logOptions: logOptions, engineOptions: engineOptions, onDrop: { dropped.append($0) })
-        guard let configuration = recovered.state.configurations.last?.configuration else { return nil }
+        guard let configuration = recovered.state.configuration(identifying: store.id)?.configuration else {
+            return nil
+        }
         guard let member = configuration.members.first(where: { $0.store == store.id }) else {
             throw .incompatible(
                 path: store.logDirectory,
@@ -153,6 +155,15 @@ package final class StoreRecovery {
         return index
     }
 
+    /// Puts ``configuration`` in place of the newest one, which may remove this member. In the tables that would count
+    /// as committed, so an interrupted recovery could not be run again.
+    private func withoutOwnRemoval(_ entry: Entry) -> Entry {
+        guard entry.kind == .configuration, entry.index == recovered.state.configurations.last?.index else {
+            return entry
+        }
+        return Entry(index: entry.index, term: entry.term, kind: .configuration, payload: configuration.encoded())
+    }
+
     /// Applies the whole log and flushes the result.
     private func applyAll() throws(StorageError) {
         let engine = recovered.engine
@@ -163,7 +174,7 @@ package final class StoreRecovery {
             guard !entries.isEmpty else {
                 throw .incompatible(path: logDirectory, reason: "its log lacks entry \(engine.appliedIndex + 1)")
             }
-            _ = try engine.apply(entries)
+            _ = try engine.apply(entries.map(withoutOwnRemoval))
             // Run background jobs as a node would, so that memtables do not pile up.
             while engine.pressure != .none, let job = engine.takeBackgroundJob(reclaims: false) {
                 // A merge that does not fit can wait.

@@ -91,6 +91,28 @@ import VikWire
         }
     }
 
+    /// The reply shows that a majority does without this node.
+    @Test(.tags(.realTime)) func questionNeverTimesOutOnceAMemberHasReplied() async throws {
+        let node = TransportNode(1)
+        try await TransportNode.running([node]) {
+            try await node.start()
+            var join = Self.join([try node.address])
+            join.timeout = .seconds(1)
+            let outcome = Shared<String?>(nil)
+            let log = LogRecorder()
+            let joining = Joining(join, JoiningNode.request, options: Self.options(), logger: log.logger) { _ in
+                outcome.change { $0 = "joined" }
+            } whenTimedOut: {
+                outcome.change { $0 = "timed out" }
+            }
+            try await Task.sleep(for: .milliseconds(1_200))
+            node.joinReply.withLock { $0 = JoiningNode.reply }
+            try await eventually("an outcome") { outcome.value != nil }
+            joining.stop()
+            #expect(outcome.value == "joined")
+        }
+    }
+
     @Test func suggestedAddCommandIsQuotedForTheShell() async throws {
         let node = TransportNode(1)
         try await TransportNode.running([node]) {

@@ -130,7 +130,7 @@ extension NodeShell {
 
     func measured(bytes: UInt64, files: UInt64) {
         upkeep.ended()
-        core.logMadeProgress()
+        core.noteHousekeepingDone()
         disk.measured(bytes: bytes, files: files)
         installation.measured(disk, core: &core)
         diskChanged()

@@ -13,16 +13,17 @@ package final class Joining: Sendable {
     private let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
     private let rounds: NIOLoopBound<JoinRounds>
 
-    /// - Parameter whenJoined: called once, on that thread.
+    /// At most one of the two closures is called, once, on that thread.
     package init(
         _ join: JoinQuestion, _ request: JoinRequest, options: TransportOptions, logger: Logger,
-        whenJoined: @escaping @Sendable (JoinedMember) -> Void
+        whenJoined: @escaping @Sendable (JoinedMember) -> Void, whenTimedOut: @escaping @Sendable () -> Void = {}
     ) {
         let eventLoop = group.next()
         rounds = try! eventLoop.submit {
             let rounds = JoinRounds(
                 join, request, eventLoop: eventLoop, options: options, logger: logger, whenJoined: whenJoined)
             rounds.start()
+            if let timeout = join.timeout { rounds.giveUpWithoutReply(after: timeout, then: whenTimedOut) }
             return NIOLoopBound(rounds, eventLoop: eventLoop)
         }.wait()
     }
@@ -46,7 +47,8 @@ final class JoinRounds {
     private let members: [AskedMember]
     private var hasToldOperator = false
     private var hasToldOfReplacement = false
-    /// Stopped, or joined.
+    private var hasReply: Bool = false
+    /// Stopped, joined or timed out.
     private var isOver = false
 
     private final class AskedMember {
@@ -82,6 +84,14 @@ final class JoinRounds {
 
     func start() {
         for member in members { ask(member) }
+    }
+
+    func giveUpWithoutReply(after timeout: TimeAmount, then whenTimedOut: @escaping () -> Void) {
+        eventLoop.assumeIsolated().scheduleTask(in: timeout) {
+            guard !self.isOver, !self.hasReply else { return }
+            self.isOver = true
+            whenTimedOut()
+        }
     }
 
     func stop() {
@@ -131,6 +141,7 @@ final class JoinRounds {
     private func judge(_ result: Result<JoinClient.Answer, any Error>, from member: AskedMember) -> JoinedMember? {
         switch result {
         case .success(let answer):
+            hasReply = true
             member.trouble = nil
             if case .member(let id, let configuration) = answer.reply {
                 return JoinedMember(id: id, configuration: configuration)

@@ -1,3 +1,4 @@
+import NIOCore
 import VikNode
 import VikPlatform
 import VikStorage
@@ -13,7 +14,7 @@ package struct StartPlanner {
         /// The store is empty, and the node may found a cluster.
         case found(OwnMember)
         case resume(OwnMember)
-        /// Plan again with the reply.
+        /// Plan again with the reply, or after ``StartPlanner/noteTimeout()``.
         case ask(JoinQuestion)
     }
 
@@ -48,12 +49,17 @@ package struct StartPlanner {
         }
     }
 
+    /// Long enough for a name lookup and an election. The cluster may be down meanwhile.
+    private static let removalTimeout: TimeAmount = .seconds(3)
+
     /// Nil for a standalone node.
     private let flags: NodeSettings.Replication?
     private let store: StoreID
-    /// The configuration in the stores that identifies this node, committed or not.
-    private let stored: Configuration?
+    /// The newest configuration in the stores, committed or not.
+    private var stored: Configuration?
     private var storedIndex: LogIndex = 0
+    /// The one before it, if it removes this node and is not known to be committed.
+    private var beforeRemoval: IndexedConfiguration?
     private var addressChanges: AddressChanges
     package var founders: FounderList?
     package var restart = Restart()
@@ -69,10 +75,18 @@ package struct StartPlanner {
     }
 
     package init(_ flags: NodeSettings.Replication?, store: StoreID, _ opened: OpenedNode) {
-        let stored: IndexedConfiguration? = opened.state.configuration(identifying: store)
-        self.init(flags, store: store, stored: stored?.configuration)
-        storedIndex = stored?.index ?? 0
+        self.init(flags, store: store, stored: opened.state.configurations.last?.configuration)
+        storedIndex = opened.state.configurations.last?.index ?? 0
+        beforeRemoval = opened.state.configurationBeforePendingRemoval(of: store)
         addressChanges = addressChanges.resumed(from: opened.usedAddresses)
+    }
+
+    /// No member has replied within ``JoinQuestion/timeout``. A reply needs a majority, and that may need this node's
+    /// vote, so it resumes as the member that it was.
+    package mutating func noteTimeout() {
+        guard let previous = beforeRemoval.take() else { return }
+        stored = previous.configuration
+        storedIndex = previous.index
     }
 
     /// - Parameter reply: the answer to the question of an earlier plan.
@@ -80,7 +94,8 @@ package struct StartPlanner {
     package func plan(reply: JoinedMember? = nil) throws(StartError) -> Plan {
         guard let flags else { return .standalone(try alone()) }
         let nodeName: String = recordedName(insteadOf: flags.nodeName)
-        if let question = try question(flags, nodeName) {
+        if var question = try question(flags, nodeName) {
+            if beforeRemoval != nil, membersToAsk.isEmpty { question.timeout = Self.removalTimeout }
             guard let reply else { return .ask(question) }
             guard stored == nil || stored?.clusterID == reply.configuration.clusterID else {
                 throw .flags("these directories belong to a different cluster from the one at -join")
@@ -153,7 +168,7 @@ package struct StartPlanner {
             // The name of a founder that the bootstrap skipped is not known yet.
             member.store == store || ["", nodeName].contains(member.nodeName) || member.address == Member.loneAddress
         }
-        return mayBeListed ? [] : OwnMember.peers(members).map(\.address)
+        return mayBeListed && beforeRemoval == nil ? [] : OwnMember.peers(members).map(\.address)
     }
 
     /// The name on record for this store, if that is `nodeName` plus quotes or a comment. Earlier versions parsed those
@@ -325,6 +340,8 @@ package struct JoinQuestion: Sendable {
     package var keepsAddress: Bool
     /// Whether the node cannot tell its first start from one without its disk.
     package var mayLackDisk: Bool = false
+    /// How long to wait for a first reply of any kind; nil to wait for ever.
+    package var timeout: TimeAmount?
 
     package init(
         _ nodeName: String, members: [HostPort], port: Int, advertised: HostPort? = nil, keepsAddress: Bool = false

@@ -218,6 +218,22 @@ extension ProcessTests {
             }
         }
 
+        /// The other voter lacks the entry, so it needs the vote of a node that is asking it who it is.
+        @Test(.tags(.realTime)) func leaderThatRestartsDuringItsOwnRemovalCompletesIt() throws {
+            let cluster = ClusterProcess(nodes: 2, flags: ClusterProcess.stableLeaderFlags)
+            defer { extendLifetime(cluster) }
+            try cluster.start()
+            try cluster.putAtLeader("/raw/before", body: "value")
+            let leader = try cluster.waitForLeader()
+            let other = try #require(cluster.nodes.first { $0 !== leader })
+            other.kill()
+            try #require(try cluster.remove(leader, at: leader).json().outcome == "unknown")
+            leader.kill()
+            for node in cluster.nodes { try node.start() }
+            try cluster.putAtLeader("/raw/after", body: "value", among: [other])
+            #expect(try other.members().map(\.nodeId) == [other.nodeName])
+        }
+
         // MARK: Rejections
 
         @Test func invalidOrUnsafeMembershipChangesAreRejected() throws {

@@ -26,6 +26,7 @@ package final class SimulatedNode {
     var addressChanges = AddressChanges()
     /// What its last process has passed on to the next.
     var restart = StartPlanner.Restart()
+    var hasJoinTimedOut = false
     /// The reply for which its start has waited, and the number of that start.
     var joinReply: JoinedMember?
     var startAttempt = 0

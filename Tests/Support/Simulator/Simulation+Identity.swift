@@ -34,6 +34,8 @@ extension Simulation {
         var planner = StartPlanner(flags(of: node), store: store, recovered)
         planner.founders = try readFoundersFile(of: node, hasEntries: recovered.state.lastIndex > 0)
         planner.restart = node.restart
+        if node.hasJoinTimedOut { planner.noteTimeout() }
+        node.hasJoinTimedOut = false
         do throws(StartError) {
             switch try planner.plan(reply: node.joinReply.take()) {
             case .standalone:
@@ -54,6 +56,7 @@ extension Simulation {
                 trace.note(24, UInt64(node.position), text: "\(node.nodeName) asks who it is")
                 node.startAttempt += 1
                 join(node, store: store, asking: question.members, attempt: node.startAttempt)
+                if question.timeout != nil { timeOutJoin(of: node, store: store, attempt: node.startAttempt) }
                 return nil
             }
         } catch {
@@ -61,6 +64,16 @@ extension Simulation {
             return nil
         }
         return try identify(node, store: store, recovered)
+    }
+
+    /// The wait is short at times, because a node must be safe even if it gives up on a cluster that works.
+    private func timeOutJoin(of node: SimulatedNode, store: StoreID, attempt: Int) {
+        schedule(after: draw(0...600_000)) { [unowned self] in
+            guard node.process == nil, node.startAttempt == attempt, node.store == store else { return }
+            node.startAttempt += 1
+            node.hasJoinTimedOut = true
+            start(node)
+        }
     }
 
     private func join(_ node: SimulatedNode, store: StoreID, asking members: [HostPort], attempt: Int) {

@@ -245,24 +245,39 @@ import VikWire
         #expect(RecoveryPlanner(facts, lost: ["2"], hasNoArchive: true, origin: nil).nextStep == step)
     }
 
-    /// Only this store has entry 20, which removes its member. Node 1 runs, and any further node is lost.
-    @Test(arguments: [(2, RecoveryPlanner.Step.reject(.majorityExists)), (3, .useStore)])
-    func memberThatIsBeingRemovedKeepsItsAddressButNotItsVote(size: Int, step: RecoveryPlanner.Step) {
-        let members = Operator(nodes: Array(repeating: .current, count: size), archive: nil).members(at: 1)
+    /// This store's log ends with entry 20, which removes its member. Node 1 runs, and any further node is lost.
+    private static func plannerDuringRemoval(size: Int, survivorEnd: LogIndex, canStart: Bool) -> RecoveryPlanner {
+        var members = Operator(nodes: Array(repeating: .current, count: size), archive: nil).members(at: 1)
+        for position in members.indices { members[position].store = StoreID(high: 1, low: UInt64(position)) }
         let configurations = [(1, members), (20, Array(members.dropFirst()))].map { index, members in
             IndexedConfiguration(index: index, configuration: Configuration(clusterID: Self.original, members: members))
         }
         let store = RecoveryFacts.Store(
             configurations, member: members[0].id, last: Node.current.last, committed: 19,
-            termStarts: [LogPlace(term: 2, index: 11)], canStart: true)
+            termStarts: [LogPlace(term: 2, index: 11)], canStart: canStart)
         var facts = RecoveryFacts(nodeName: "0", store: store, archives: [])
         facts.diallers = []
-        let end = LogEnd(term: 2, durableIndex: 19, durableTerm: 2, commitIndex: 19, commitTerm: 2)
-        facts.peers = ["h1:1": .store(.zero, end), "h2:1": .silent("")]
-        let planner = RecoveryPlanner(
-            facts, lost: members.dropFirst(2).map(\.nodeName), hasNoArchive: true, origin: nil)
-        #expect(planner.nextStep == step)
+        let end = LogEnd(term: 2, durableIndex: survivorEnd, durableTerm: 2, commitIndex: 19, commitTerm: 2)
+        facts.peers = ["h1:1": .store(members[1].store, end), "h2:1": .silent("")]
+        return RecoveryPlanner(facts, lost: members.dropFirst(2).map(\.nodeName), hasNoArchive: true, origin: nil)
+    }
+
+    @Test(
+        arguments: [
+            (2, 19, true, RecoveryPlanner.Step.reject(.majorityExists)), (2, 19, false, .useStore),
+            (3, 19, true, .useStore), (3, 20, true, .reject(.runElsewhere("1"))),
+        ] as [(Int, LogIndex, Bool, RecoveryPlanner.Step)])
+    func memberThatIsBeingRemovedIsRecoveredOnlyAsALastResort(
+        size: Int, survivorEnd: LogIndex, canStart: Bool, step: RecoveryPlanner.Step
+    ) {
+        #expect(Self.plannerDuringRemoval(size: size, survivorEnd: survivorEnd, canStart: canStart).nextStep == step)
+    }
+
+    @Test func memberThatIsBeingRemovedKeepsItsAddressButPromisesNoRetirement() {
+        let planner = Self.plannerDuringRemoval(size: 3, survivorEnd: 19, canStart: true)
         #expect(planner.ownMember?.address == "h0:1")
+        #expect(!planner.retiresOldMembers(at: "h0:1"))
+        #expect(planner.retiresOldMembers(at: "h2:1"))
     }
 
     @Test(arguments: [LogPlace(term: 2, index: 5), LogPlace(term: 3, index: 15), LogPlace(term: 1, index: 30)])

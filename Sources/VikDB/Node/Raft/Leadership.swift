@@ -14,7 +14,7 @@ struct Leadership {
     /// Members whose store has lost data, or holds data that a majority has lost. They are sent only this finding, and
     /// their messages are ignored.
     var findings: [MemberID: StoreVerdict.Finding] = [:]
-    /// How long a voter has had the entries that the leader is still writing.
+    /// How long a voter has had the entries that the leader is still writing, since the log's last housekeeping.
     var timeBehindVoter: NodeDuration = .zero
     /// The time since the last heartbeat.
     private(set) var heartbeatElapsed = NodeDuration.zero

@@ -51,8 +51,8 @@ extension RaftCore {
         if candidacy?.ownVoteSequence != nil { becomeFollower(term: term, leader: nil) }
     }
 
-    /// The log has finished other work. A pending write may have been queued behind that, so it has not hung until now.
-    package mutating func logMadeProgress() {
+    /// A pending write may have been queued behind the log's housekeeping. That wait does not count as falling behind.
+    package mutating func noteHousekeepingDone() {
         if durability.isWriting, !isLogFull { leadership?.timeBehindVoter = .zero }
     }
 

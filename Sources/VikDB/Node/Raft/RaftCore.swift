@@ -290,14 +290,14 @@ package struct RestoredState: Sendable {
 
     package init() {}
 
-    /// The configuration that says who the node with this store is (invariant 8). It is the newest, unless that removes
-    /// the node and is not known to be committed: the others may then still need its vote, or its log.
-    package func configuration(identifying store: StoreID) -> IndexedConfiguration? {
+    /// The last configuration with this store, if the newest removes its member and is not known to be committed. The
+    /// others may then still need its vote, or its log (invariant 8).
+    package func configurationBeforePendingRemoval(of store: StoreID) -> IndexedConfiguration? {
         guard let newest = configurations.last, newest.index > hardState.commit,
             let previous = configurations.dropLast().last,
             let own = previous.configuration.members.first(where: { $0.store == store }),
             newest.configuration.member(own.id) == nil
-        else { return configurations.last }
+        else { return nil }
         return previous
     }
 }

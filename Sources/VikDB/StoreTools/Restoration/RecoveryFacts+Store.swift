@@ -40,12 +40,16 @@ extension RecoveryFacts {
         /// The newest, committed or not.
         package var configuration: Configuration { configurations[configurations.count - 1].configuration }
 
-        /// Those of ``configuration``. If that removes this store's member, it is still listed, but not as a voter.
+        /// Whether ``configuration`` removes this store's member. The others may know that this is committed.
+        var isBeingRemoved: Bool { configuration.member(member) == nil }
+
+        /// The members of ``configuration``, and this store's own even if it is being removed.
         var members: [Member] {
-            guard configuration.member(member) == nil,
-                var own = configurations.dropLast().last?.configuration.member(member)
-            else { return configuration.members }
-            own.role = .learner
+            guard isBeingRemoved, var own = configurations.dropLast().last?.configuration.member(member) else {
+                return configuration.members
+            }
+            // If it starts, it needs a majority of the others. If it cannot, they need one of all.
+            if canStart { own.role = .learner }
             return configuration.members + [own]
         }
 

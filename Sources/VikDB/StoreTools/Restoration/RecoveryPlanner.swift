@@ -100,6 +100,8 @@ package struct RecoveryPlanner {
         return (archived?.members ?? store?.members)?.filter { $0.address != Member.loneAddress } ?? []
     }
 
+    package var isBeingRemoved: Bool { store?.isBeingRemoved == true }
+
     /// Nil on a machine that was added later.
     package var ownMember: Member? {
         members.first { $0.id == store?.member } ?? members.first { $0.label == facts.nodeName }
@@ -137,7 +139,9 @@ package struct RecoveryPlanner {
 
     /// Whether old members that know this copy's members will retire for a node that announces `address`.
     package func retiresOldMembers(at address: String) -> Bool {
-        members.isEmpty || members.contains { $0.store != .zero && HostPort.areSame($0.address, address) }
+        // Those that know of a removal no longer dial that member.
+        let dialled: [Member] = members.filter { !isBeingRemoved || $0.id != store?.member }
+        return members.isEmpty || dialled.contains { $0.store != .zero && HostPort.areSame($0.address, address) }
     }
 
     private struct Survivor {
@@ -228,7 +232,10 @@ package struct RecoveryPlanner {
     private var betterSurvivor: Member? {
         let better = survivors.filter { survivor in
             let last = survivor.last
-            if let store, !isStoreGivenUp, last <= store.last { return false }
+            if let store, !isStoreGivenUp {
+                // Old members would not retire for a removed one, so that loses a tie.
+                guard last > store.last || (last == store.last && isBeingRemoved) else { return false }
+            }
             guard let newerArchive else { return true }
             let archived = facts.archives[newerArchive].last
             return last.index >= archived.index && last.term >= archived.term

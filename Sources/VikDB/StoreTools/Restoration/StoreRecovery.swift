@@ -13,7 +13,7 @@ package final class StoreRecovery {
     private let recovered: OpenedNode
     private let fileSystem: any FileSystem
     private let logOptions: LogOptions
-    /// The newest configuration in the log that has this store's member, committed or not.
+    /// The newest configuration in the log, committed or not, other than a pending removal of this store's member.
     package let configuration: Configuration
     /// The member that this store belongs to.
     package let member: Member
@@ -62,7 +62,8 @@ package final class StoreRecovery {
         let recovered = try OpenedNode.open(
             logDirectory: store.logDirectory, tableDirectory: store.tableDirectory, fileSystem: fileSystem,
             logOptions: logOptions, engineOptions: engineOptions, onDrop: { dropped.append($0) })
-        guard let configuration = recovered.state.configuration(identifying: store.id)?.configuration else {
+        let beforeRemoval: IndexedConfiguration? = recovered.state.configurationBeforePendingRemoval(of: store.id)
+        guard let configuration = (beforeRemoval ?? recovered.state.configurations.last)?.configuration else {
             return nil
         }
         guard let member = configuration.members.first(where: { $0.store == store.id }) else {
@@ -155,8 +156,8 @@ package final class StoreRecovery {
         return index
     }
 
-    /// Puts ``configuration`` in place of the newest one, which may remove this member. In the tables that would count
-    /// as committed, so an interrupted recovery could not be run again.
+    /// Puts ``configuration`` in place of the newest one, which may remove this member. Once in the tables, the
+    /// removal would count as committed, so an interrupted recovery could not be run again.
     private func withoutOwnRemoval(_ entry: Entry) -> Entry {
         guard entry.kind == .configuration, entry.index == recovered.state.configurations.last?.index else {
             return entry

@@ -131,11 +131,15 @@ enum NodeProgram {
             case .ask(let question):
                 api.serve(WaitingNode(nodeName: question.nodeName), announcedAs: nil)
                 manager?.serves { (true, false, "waiting until the cluster knows this node") }
-                reply = join(question, settings, store: stores.store, signals, logger) {
+                let outcome: JoinOutcome = join(question, settings, store: stores.store, signals, logger) {
                     reloading.ask()
                     api.auditLog?.reopen()
                 }
-                if reply == nil { return nil }
+                switch outcome {
+                case .joined(let joined): reply = joined
+                case .timedOut: planner.noteTimeout()
+                case .stopped: return nil
+                }
             case .standalone(let own), .found(let own), .resume(let own):
                 let serving = OneTimeEvent()
                 return try signals.endingWhile(until: serving) { () throws(StartError) in
@@ -147,12 +151,19 @@ enum NodeProgram {
         }
     }
 
-    /// Asks the cluster for this node's member id until it gets one; returns nil if a signal comes first.
+    private enum JoinOutcome {
+        case joined(JoinedMember)
+        case timedOut
+        /// By a signal.
+        case stopped
+    }
+
+    /// Asks the cluster for this node's member id.
     private static func join(
         _ question: JoinQuestion, _ settings: NodeSettings, store: StoreID, _ signals: TerminationSignals,
         _ logger: Logger,
         whenHungUp: () -> Void
-    ) -> JoinedMember? {
+    ) -> JoinOutcome {
         if question.mayLackDisk {
             logger.notice(
                 """
@@ -163,21 +174,24 @@ enum NodeProgram {
         let request = JoinRequest(store: store, nodeName: question.nodeName)
         var options = TransportOptions(seed: .random(in: .min ... .max))
         options.credentials = settings.replication?.credentials
-        let answer = Mutex<JoinedMember?>(nil)
+        let answer = Mutex(JoinOutcome.stopped)
         let joining = Joining(question, request, options: options, logger: logger) { joined in
-            answer.withLock { $0 = joined }
+            answer.withLock { $0 = .joined(joined) }
+            signals.end()
+        } whenTimedOut: {
+            answer.withLock { $0 = .timedOut }
             signals.end()
         }
         let signal = signals.wait(whenHungUp: whenHungUp)
         joining.stop()
         // A signal that came at the same time as the reply is still pending, and stops the node once it has started.
-        let joined = answer.withLock { $0 }
-        if let joined {
-            logger.notice("the cluster knows this node", metadata: ["member": "\(joined.id)"])
-        } else {
-            logger.notice("stopped before the node was a member", metadata: ["signal": "\(signal)"])
+        let outcome: JoinOutcome = answer.withLock { $0 }
+        switch outcome {
+        case .joined(let joined): logger.notice("the cluster knows this node", metadata: ["member": "\(joined.id)"])
+        case .timedOut: logger.notice("no member confirms this node's removal, so it remains a member for now")
+        case .stopped: logger.notice("stopped before the node was a member", metadata: ["signal": "\(signal)"])
         }
-        return joined
+        return outcome
     }
 
     private struct Termination {

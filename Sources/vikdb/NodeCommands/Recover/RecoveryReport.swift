@@ -138,7 +138,9 @@ struct RecoveryReport {
         case .runElsewhere(let name) where planner.isStoreGivenUp:
             "\(name) may have more than the archive. Leave this node stopped, stop \(name), and run this command there"
         case .runElsewhere(let name):
-            "\(name) is further ahead. Start this node again, with sudo systemctl start --no-block vikdb. "
+            (planner.isBeingRemoved
+                ? "this node was being removed, and \(name) is not behind" : "\(name) is further ahead")
+                + ". Start this node again, with sudo systemctl start --no-block vikdb. "
                 + "If the cluster still has no leader, stop \(name), and run this command there"
         }
     }

@@ -212,12 +212,12 @@ extension Simulation {
         guard case .written? = clients.outcomes[write] else {
             return fail("a calm cluster does not take a write: \(String(describing: clients.outcomes[write]))")
         }
-        guard run(within: Self.livenessBound, until: { isSettled }) else {
-            return fail("the cluster does not settle again: \(nodes.map(describe).joined(separator: "; "))")
-        }
         // A request that reached a paused node after its client gave up may still be waiting to time out.
         guard run(within: Self.livenessBound, until: { clients.unanswered.isEmpty }) else {
             return fail("requests \(clients.unanswered.keys.sorted()) got no answer")
+        }
+        guard run(within: Self.livenessBound, until: { isSettled }) else {
+            return fail("the cluster does not settle again: \(nodes.map(describe).joined(separator: "; "))")
         }
         checkStates()
     }

@@ -91,7 +91,7 @@ import VikWire
         }
     }
 
-    /// The reply shows that a majority does without this node.
+    /// A member replies only if it has a majority, which then does without this node.
     @Test(.tags(.realTime)) func questionNeverTimesOutOnceAMemberHasReplied() async throws {
         let node = TransportNode(1)
         try await TransportNode.running([node]) {

@@ -49,7 +49,7 @@ package struct StartPlanner {
         }
     }
 
-    /// Long enough for a name lookup and an election. The cluster may be down meanwhile.
+    /// Long enough for a name lookup and an election, but short, since the cluster may be waiting for this node.
     private static let removalTimeout: TimeAmount = .seconds(3)
 
     /// Nil for a standalone node.
@@ -340,7 +340,7 @@ package struct JoinQuestion: Sendable {
     package var keepsAddress: Bool
     /// Whether the node cannot tell its first start from one without its disk.
     package var mayLackDisk: Bool = false
-    /// How long to wait for a first reply of any kind; nil to wait for ever.
+    /// How long to wait for a first reply of any kind; nil, for no limit, unless the node has a pending removal.
     package var timeout: TimeAmount?
 
     package init(

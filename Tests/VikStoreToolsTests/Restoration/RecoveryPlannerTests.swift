@@ -245,16 +245,26 @@ import VikWire
         #expect(RecoveryPlanner(facts, lost: ["2"], hasNoArchive: true, origin: nil).nextStep == step)
     }
 
-    /// This store's log ends with entry 20, which removes its member. Node 1 runs, and any further node is lost.
-    private static func plannerDuringRemoval(size: Int, survivorEnd: LogIndex, canStart: Bool) -> RecoveryPlanner {
-        var members = Operator(nodes: Array(repeating: .current, count: size), archive: nil).members(at: 1)
+    private static func recordedMembers(_ count: Int) -> [Member] {
+        var members = Operator(nodes: Array(repeating: .current, count: count), archive: nil).members(at: 1)
         for position in members.indices { members[position].store = StoreID(high: 1, low: UInt64(position)) }
+        return members
+    }
+
+    /// The first member's. Its log ends with entry 20, which may remove that member.
+    private static func store(of members: [Member], isBeingRemoved: Bool, canStart: Bool) -> RecoveryFacts.Store {
         let configurations = [(1, members), (20, Array(members.dropFirst()))].map { index, members in
             IndexedConfiguration(index: index, configuration: Configuration(clusterID: Self.original, members: members))
         }
-        let store = RecoveryFacts.Store(
-            configurations, member: members[0].id, last: Node.current.last, committed: 19,
-            termStarts: [LogPlace(term: 2, index: 11)], canStart: canStart)
+        return RecoveryFacts.Store(
+            isBeingRemoved ? configurations : [configurations[0]], member: members[0].id, last: Node.current.last,
+            committed: 19, termStarts: [LogPlace(term: 2, index: 11)], canStart: canStart)
+    }
+
+    /// Node 1 runs, and any further node is lost.
+    private static func plannerDuringRemoval(size: Int, survivorEnd: LogIndex, canStart: Bool) -> RecoveryPlanner {
+        let members = recordedMembers(size)
+        let store = store(of: members, isBeingRemoved: true, canStart: canStart)
         var facts = RecoveryFacts(nodeName: "0", store: store, archives: [])
         facts.diallers = []
         let end = LogEnd(term: 2, durableIndex: survivorEnd, durableTerm: 2, commitIndex: 19, commitTerm: 2)
@@ -273,11 +283,28 @@ import VikWire
         #expect(Self.plannerDuringRemoval(size: size, survivorEnd: survivorEnd, canStart: canStart).nextStep == step)
     }
 
-    @Test func memberThatIsBeingRemovedKeepsItsAddressButPromisesNoRetirement() {
-        let planner = Self.plannerDuringRemoval(size: 3, survivorEnd: 19, canStart: true)
-        #expect(planner.ownMember?.address == "h0:1")
-        #expect(!planner.retiresOldMembers(at: "h0:1"))
-        #expect(planner.retiresOldMembers(at: "h2:1"))
+    enum Removal: CaseIterable { case none, pending, undoneInArchive, committedInArchive }
+
+    /// An old member dials the members of the newest configuration, and of the one before while that is pending.
+    @Test(arguments: Removal.allCases, [false, true])
+    func retirementIsPromisedOnlyWhereEveryOldMemberDials(removal: Removal, canStart: Bool) {
+        let members = Self.recordedMembers(3)
+        let remaining = Array(members.dropFirst())
+        let store = Self.store(of: members, isBeingRemoved: removal != .none, canStart: canStart)
+        var archive = RecoveryFacts.Archive(cluster: Self.original, last: LogPlace(term: 3, index: 30))
+        let newest = [.none, .undoneInArchive].contains(removal) ? members : remaining
+        archive.configuration = Configuration(clusterID: Self.original, members: newest)
+        let facts = RecoveryFacts(
+            nodeName: "0", store: store, archives: [.none, .pending].contains(removal) ? [] : [archive])
+        let planner = RecoveryPlanner(facts, lost: [], hasNoArchive: true, origin: nil)
+        for address in members.map(\.address) + ["elsewhere:1"] {
+            let isDialledByAll = newest.contains { $0.address == address }
+            let isDialledBySome = removal == .pending && members.contains { $0.address == address }
+            let expected: RecoveryPlanner.Retirement =
+                isDialledByAll ? .all : isDialledBySome ? .thoseUnawareOfRemoval : .unlikely
+            #expect(planner.retirement(at: address) == expected, "at \(address)")
+        }
+        #expect((planner.ownMember == nil) == (removal == .committedInArchive))
     }
 
     @Test(arguments: [LogPlace(term: 2, index: 5), LogPlace(term: 3, index: 15), LogPlace(term: 1, index: 30)])

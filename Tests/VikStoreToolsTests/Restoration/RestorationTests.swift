@@ -310,6 +310,10 @@ import VikWire
                 guard case .incompatible(_, let reason) = error, reason.contains("interrupted") else { throw error }
                 try #require(!isDone, comment)
                 rejected += 1
+                let newest = try survivor(fileSystem.copy()).facts.configuration
+                if newest.clusterID == LastMember.clusterID {
+                    try #require(newest.members.count == (removal == nil ? 3 : 2), "the removal is still seen")
+                }
             }
             if !isDone || calls % 7 == 0 { _ = try recover(fileSystem, seed: 6) }
             try LastMember.read(fileSystem).engine.expectUserData(of: source.model, comment)

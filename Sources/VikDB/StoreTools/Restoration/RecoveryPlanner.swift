@@ -42,6 +42,16 @@ package struct RecoveryPlanner {
         case runElsewhere(String)
     }
 
+    /// Which old members retire when they return. Each dials only the members in its own log (invariant 54).
+    package enum Retirement: Equatable {
+        /// All that know this copy's members.
+        case all
+        /// This copy removes the member at the new cluster's address.
+        case thoseUnawareOfRemoval
+        /// This copy has no member at that address.
+        case unlikely
+    }
+
     private let facts: RecoveryFacts
     private let lost: [String]
     private let isArchiveSettled: Bool
@@ -100,7 +110,8 @@ package struct RecoveryPlanner {
         return (archived?.members ?? store?.members)?.filter { $0.address != Member.loneAddress } ?? []
     }
 
-    package var isBeingRemoved: Bool { store?.isBeingRemoved == true }
+    /// Whether the newest copy here is the store, and has the removal of its own member.
+    package var isBeingRemoved: Bool { newerArchive == nil && store?.isBeingRemoved == true }
 
     /// Nil on a machine that was added later.
     package var ownMember: Member? {
@@ -137,11 +148,13 @@ package struct RecoveryPlanner {
         return .unknown("it dials this node, but cannot be reached: \(cause)")
     }
 
-    /// Whether old members that know this copy's members will retire for a node that announces `address`.
-    package func retiresOldMembers(at address: String) -> Bool {
-        // Those that know of a removal no longer dial that member.
-        let dialled: [Member] = members.filter { !isBeingRemoved || $0.id != store?.member }
-        return members.isEmpty || dialled.contains { $0.store != .zero && HostPort.areSame($0.address, address) }
+    /// - Parameter address: what the recovered node announces.
+    package func retirement(at address: String) -> Retirement {
+        guard !members.isEmpty else { return .all }
+        guard let member = members.first(where: { $0.store != .zero && HostPort.areSame($0.address, address) }) else {
+            return .unlikely
+        }
+        return isBeingRemoved && member.id == store?.member ? .thoseUnawareOfRemoval : .all
     }
 
     private struct Survivor {
@@ -233,7 +246,7 @@ package struct RecoveryPlanner {
         let better = survivors.filter { survivor in
             let last = survivor.last
             if let store, !isStoreGivenUp {
-                // Old members would not retire for a removed one, so that loses a tie.
+                // A member that is being removed loses a tie, because the old members might not retire for it.
                 guard last > store.last || (last == store.last && isBeingRemoved) else { return false }
             }
             guard let newerArchive else { return true }

@@ -62,10 +62,11 @@ package final class StoreRecovery {
         let recovered = try OpenedNode.open(
             logDirectory: store.logDirectory, tableDirectory: store.tableDirectory, fileSystem: fileSystem,
             logOptions: logOptions, engineOptions: engineOptions, onDrop: { dropped.append($0) })
-        let beforeRemoval: IndexedConfiguration? = recovered.state.configurationBeforePendingRemoval(of: store.id)
-        guard let configuration = (beforeRemoval ?? recovered.state.configurations.last)?.configuration else {
-            return nil
-        }
+        var state: RestoredState = recovered.state
+        // An interrupted recovery may have flushed entries that were never committed.
+        if try store.isBegun() { state.hardState.commit = 0 }
+        let beforeRemoval: IndexedConfiguration? = state.configurationBeforePendingRemoval(of: store.id)
+        guard let configuration = (beforeRemoval ?? state.configurations.last)?.configuration else { return nil }
         guard let member = configuration.members.first(where: { $0.store == store.id }) else {
             throw .incompatible(
                 path: store.logDirectory,
@@ -156,13 +157,13 @@ package final class StoreRecovery {
         return index
     }
 
-    /// Puts ``configuration`` in place of the newest one, which may remove this member. Once in the tables, the
-    /// removal would count as committed, so an interrupted recovery could not be run again.
+    /// Turns a pending removal of this member into a no-op. The tables keep only one configuration, and a recovery that
+    /// is run again after an interruption needs the one that has this member.
     private func withoutOwnRemoval(_ entry: Entry) -> Entry {
-        guard entry.kind == .configuration, entry.index == recovered.state.configurations.last?.index else {
-            return entry
-        }
-        return Entry(index: entry.index, term: entry.term, kind: .configuration, payload: configuration.encoded())
+        guard let newest = recovered.state.configurations.last, entry.index == newest.index,
+            newest.configuration.member(member.id) == nil
+        else { return entry }
+        return Entry(index: entry.index, term: entry.term, kind: .noOp)
     }
 
     /// Applies the whole log and flushes the result.

@@ -188,7 +188,8 @@ enum NodeProgram {
         let outcome: JoinOutcome = answer.withLock { $0 }
         switch outcome {
         case .joined(let joined): logger.notice("the cluster knows this node", metadata: ["member": "\(joined.id)"])
-        case .timedOut: logger.notice("no member confirms this node's removal, so it remains a member for now")
+        case .timedOut:
+            logger.notice("no member has replied, and this node's removal may not be committed: resuming as a member")
         case .stopped: logger.notice("stopped before the node was a member", metadata: ["signal": "\(signal)"])
         }
         return outcome

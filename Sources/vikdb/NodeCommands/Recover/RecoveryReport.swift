@@ -74,16 +74,23 @@ struct RecoveryReport {
     }
 
     private func fateOfOldMembers(_ address: String) -> String {
-        guard planner.retiresOldMembers(at: address) else {
-            return """
-                Warning: this copy knows no member at \(address), so old members that return may not retire.
-                They would serve beside the new cluster. Keep them off, or recover at a member's recorded address.
-                """
-        }
-        return """
+        switch planner.retirement(at: address) {
+        case .all:
+            """
             Every old member that reaches this node will retire, so if they are only cut off and still serve,
             this stops them when the network heals.
             """
+        case .thoseUnawareOfRemoval:
+            """
+            Warning: this node was being removed. If that succeeded, old members that return may not retire.
+            They would serve beside the new cluster, so make sure that the lost ones never run again.
+            """
+        case .unlikely:
+            """
+            Warning: this copy knows no member at \(address), so old members that return may not retire.
+            They would serve beside the new cluster. Keep them off, or recover at a member's recorded address.
+            """
+        }
     }
 
     func result(at address: String) -> String {

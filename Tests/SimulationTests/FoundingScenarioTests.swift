@@ -1,4 +1,5 @@
 import Testing
+import VikNode
 import VikSimulator
 import VikTestSupport
 import VikWire
@@ -17,6 +18,25 @@ extension ScenarioTests {
             simulation.run(for: 3_000_000)
             finish(simulation, seed: seed)
         }
+    }
+
+    /// It has `-join`, and stops with its first entries, before the others have recorded its name or its store.
+    @Test(arguments: 1...4 as ClosedRange<UInt64>) func skippedFounderThatRestartsEarlyStillJoins(seed: UInt64) throws {
+        let simulation = cluster(3, seed: seed) { profile in
+            profile.nodeOptions.raft.appendBytes = 200
+            profile.nodeOptions.raft.maxInflightAppends = 1
+            for position in 0...2 {
+                profile.founders[position] = .init(
+                    delay: position == 0 ? 2_000_000 : 0, without: position == 0 ? [] : [0])
+            }
+        }
+        simulation.installFounders()
+        let leader = try #require(simulation.startCluster())
+        for _ in 0..<20 { _ = simulation.put("k", bytes: 200, at: leader) }
+        try #require(simulation.run(within: 5_000_000) { simulation.core(of: 0)?.durableIndex ?? 0 > 0 })
+        try #require(simulation.core(of: leader)?.configuration?.members.contains { $0.nodeName.isEmpty } == true)
+        for node in simulation.nodes { simulation.crash(node, keep: MemoryFileSystem.Keep.none, restartAfter: 10_000) }
+        finish(simulation, seed: seed)
     }
 
     /// A cluster bootstrapped by one node has grown. When that node restarts with an empty disk, it rejoins instead of

@@ -152,8 +152,22 @@ import VikWire
             }
         }
         let recorded = try String(contentsOf: Fixtures.folder("start-decisions.txt"), encoding: .utf8)
-        let rows = Self.table(Self.decide) + verdicts
-        #expect(rows.count == recorded.split(separator: "\n").count)
-        for (row, expected) in zip(rows, recorded.split(separator: "\n")) { #expect(row == expected) }
+        let rows = (Self.table(Self.decide) + verdicts).filter { !Self.isSkippedFounderWithJoin($0) }
+        let expectedRows = recorded.split(separator: "\n").map(String.init).filter {
+            !Self.isSkippedFounderWithJoin($0)
+        }
+        #expect(rows.count == expectedRows.count)
+        for (row, expected) in zip(rows, expectedRows) { #expect(row == expected) }
+    }
+
+    private static func isSkippedFounderWithJoin(_ row: String) -> Bool {
+        row.hasPrefix("join") && row.contains(" skipped") && !row.contains("restarted")
+    }
+
+    /// Release 0.10.0 asked, and waited for ever if the cluster had not recorded its name.
+    @Test func skippedFounderWithJoinFindsItselfByItsAddress() {
+        let rows = Self.table(Self.decide).filter(Self.isSkippedFounderWithJoin)
+        #expect(rows.count == 12)
+        for row in rows { #expect(row.contains("-> resume 1 n1 at a:"), "\(row)") }
     }
 }

@@ -94,7 +94,9 @@ package struct StartPlanner {
     package func plan(reply: JoinedMember? = nil) throws(StartError) -> Plan {
         guard let flags else { return .standalone(try alone()) }
         let nodeName: String = recordedName(insteadOf: flags.nodeName)
-        if var question = try question(flags, nodeName) {
+        // Members reply by name, so they could not tell such a founder who it is.
+        let unnamed: MemberID? = unnamedFounder(flags.start, nodeName)
+        if unnamed == nil, var question = try question(flags, nodeName) {
             if beforeRemoval != nil, membersToAsk.isEmpty { question.timeout = Self.removalTimeout }
             guard let reply else { return .ask(question) }
             guard stored == nil || stored?.clusterID == reply.configuration.clusterID else {
@@ -106,7 +108,7 @@ package struct StartPlanner {
             return .resume(own.knowing(question.members, keepsAddress: question.keepsAddress))
         }
         guard let stored else { return .found(try founder(named: nodeName, among: try foundersFlag(flags)!)) }
-        var own: OwnMember = try member(named: nodeName, of: stored, flags)
+        var own: OwnMember = try member(named: nodeName, of: stored, flags, unnamed: unnamed)
         own.addressChanges = addressChanges
         if let move = restart.move { own.follow(move) }
         guard case .joining(let join) = flags.start else { return .resume(own) }
@@ -159,6 +161,22 @@ package struct StartPlanner {
             // It may have stopped before its log reached the entry that added it.
             return try storedMember(named: nodeName, in: stored) == nil ? question : nil
         }
+    }
+
+    /// The member at the address of this node with `-join`, if the bootstrap skipped it and its log has neither its name
+    /// nor its store yet.
+    private func unnamedFounder(_ start: NodeSettings.Start, _ nodeName: String) -> MemberID? {
+        guard case .joining(let join) = start, membersToAsk.isEmpty, let stored, find(nodeName, in: stored) == nil
+        else { return nil }
+        let unnamed = OwnMember.peers(stored.members.filter(\.nodeName.isEmpty))
+        let own: HostPort? = localAddress(among: unnamed.map(\.address), join)
+        return unnamed.first { $0.address == own }?.member
+    }
+
+    /// Unlike in `-cluster`, this node need not be among them, so a name that does not resolve is never its own.
+    private func localAddress(among addresses: [HostPort], _ join: NodeSettings.Join) -> HostPort? {
+        try? OwnAddress.find(
+            in: addresses, port: join.port, advertised: join.advertised, isLocal: { [isLocal] in isLocal($0) == true })
     }
 
     /// The remaining members, if the log shows that this node was removed. It may have been added again under a new id.
@@ -237,14 +255,16 @@ package struct StartPlanner {
         return OwnMember(id: member.id, nodeName: Member.loneName, address: nil)
     }
 
-    private func member(named nodeName: String, of recorded: Configuration, _ flags: NodeSettings.Replication)
+    private func member(
+        named nodeName: String, of recorded: Configuration, _ flags: NodeSettings.Replication, unnamed: MemberID?
+    )
         throws(StartError) -> OwnMember
     {
         let changes: AddressChanges = addressChanges.inEffect(at: storedIndex)
         let stored = Configuration(
             clusterID: recorded.clusterID, members: changes.applied(to: recorded.members), level: recorded.level)
         let mistyped: [OwnMember.Warning] = changes.unknown(among: recorded.members).map { .mistyped($0) }
-        let member: Member? = try storedMember(named: nodeName, in: stored)
+        let member: Member? = try storedMember(named: nodeName, in: stored) ?? unnamed.flatMap(stored.member)
         if let member, member.address == Member.loneAddress {
             var own = OwnMember(id: member.id, nodeName: nodeName, address: try firstAddress(flags.start))
             own.warnings = mistyped
@@ -284,11 +304,7 @@ package struct StartPlanner {
         switch start {
         case .joining(let join):
             // That is how `vikdb setup` installs the only member of a cluster.
-            guard join.members.count == 1,
-                let address = try? OwnAddress.find(
-                    in: join.members, port: join.port, advertised: join.advertised,
-                    isLocal: { [isLocal] in isLocal($0) == true })
-            else {
+            guard join.members.count == 1, let address = localAddress(among: join.members, join) else {
                 throw .flags(
                     "these directories hold a standalone node's data, so it cannot join a cluster: start it with only "
                         + "its own address in -cluster, then add the other nodes to it; or join with other directories")

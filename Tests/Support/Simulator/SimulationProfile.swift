@@ -27,6 +27,11 @@ package struct SimulationProfile: Sendable {
         package var delay: UInt64
         /// The founders it does not wait for (`-bootstrap-without`).
         package var without: [Int]
+
+        package init(delay: UInt64, without: [Int]) {
+            self.delay = delay
+            self.without = without
+        }
     }
     /// Disks are copied, and restored later: see ``Simulation/scheduleBackup()``.
     package var restoresBackups = false

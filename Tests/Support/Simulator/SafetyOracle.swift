@@ -187,7 +187,10 @@ struct SafetyOracle {
             let before = Dictionary(uniqueKeysWithValues: old.members.map { ($0.id, $0) })
             let after = Dictionary(uniqueKeysWithValues: new.members.map { ($0.id, $0) })
             if old.level > new.level { throw Violation("the cluster's level fell") }
-            let changes = Set(before.keys).union(after.keys).count { before[$0] != after[$0] }
+            // Names and addresses do not affect a majority, and one entry may record several.
+            let changes = Set(before.keys).union(after.keys).count { id in
+                before[id]?.role != after[id]?.role || before[id]?.store != after[id]?.store
+            }
             if changes > 1 { throw Violation("a configuration changes \(changes) members at once") }
             for id in after.keys where before[id] == nil {
                 if !memberIDs.insert(id).inserted { throw Violation("the member id \(id) is used again") }

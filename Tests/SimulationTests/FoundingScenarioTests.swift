@@ -35,7 +35,10 @@ extension ScenarioTests {
         for _ in 0..<20 { _ = simulation.put("k", bytes: 200, at: leader) }
         try #require(simulation.run(within: 5_000_000) { simulation.core(of: 0)?.durableIndex ?? 0 > 0 })
         try #require(simulation.core(of: leader)?.configuration?.members.contains { $0.nodeName.isEmpty } == true)
-        for node in simulation.nodes { simulation.crash(node, keep: MemoryFileSystem.Keep.none, restartAfter: 10_000) }
+        for node in simulation.nodes.dropFirst() { simulation.crash(node, restartAfter: 400_000) }
+        // Long enough to remove its founders file, if it were due.
+        simulation.run(for: 100_000)
+        simulation.crash(simulation.nodes[0], restartAfter: 10_000)
         finish(simulation, seed: seed)
     }
 

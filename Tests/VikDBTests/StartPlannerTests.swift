@@ -152,22 +152,22 @@ import VikWire
             }
         }
         let recorded = try String(contentsOf: Fixtures.folder("start-decisions.txt"), encoding: .utf8)
-        let rows = (Self.table(Self.decide) + verdicts).filter { !Self.isSkippedFounderWithJoin($0) }
+        let rows = (Self.table(Self.decide) + verdicts).filter { !Self.isSkippedFounderWithFile($0) }
         let expectedRows = recorded.split(separator: "\n").map(String.init).filter {
-            !Self.isSkippedFounderWithJoin($0)
+            !Self.isSkippedFounderWithFile($0)
         }
         #expect(rows.count == expectedRows.count)
         for (row, expected) in zip(rows, expectedRows) { #expect(row == expected) }
     }
 
-    private static func isSkippedFounderWithJoin(_ row: String) -> Bool {
-        row.hasPrefix("join") && row.contains(" skipped") && !row.contains("restarted")
+    private static func isSkippedFounderWithFile(_ row: String) -> Bool {
+        row.hasPrefix("join+file") && row.contains(" skipped") && !row.contains("restarted")
     }
 
     /// Release 0.10.0 asked, and waited for ever if the cluster had not recorded its name.
-    @Test func skippedFounderWithJoinFindsItselfByItsAddress() {
-        let rows = Self.table(Self.decide).filter(Self.isSkippedFounderWithJoin)
-        #expect(rows.count == 12)
+    @Test func skippedFounderWithAFoundersFileFindsItselfByItsAddress() {
+        let rows = Self.table(Self.decide).filter(Self.isSkippedFounderWithFile)
+        #expect(rows.count == 6)
         for row in rows { #expect(row.contains("-> resume 1 n1 at a:"), "\(row)") }
     }
 }

@@ -37,6 +37,7 @@ extension NodeShell {
         let logBytes = lanes.log.bytesOnDisk
         let members = memberStatuses
         let trouble = trouble
+        let isOnRecord: Bool = isOnRecord
         let tokenMode: TokenMode =
             lanes.engine.stateMachine.tokens.version > 0 ? lanes.engine.stateMachine.tokens.policy.mode : .off
         status.board.update { status in
@@ -59,6 +60,7 @@ extension NodeShell {
             status.commitStall = commitStall
             status.electionStall = electionStall
             status.trouble = trouble
+            status.isOnRecord = isOnRecord
             status.isHaltedByDamage = isPaused || (cannotMerge && lanes.engine.isStalled)
             status.failure = failure.map { "\($0)" }
         }
@@ -79,6 +81,11 @@ extension NodeShell {
         }
         status.metrics.freeBytes = disk.freeBytes
         status.board.publish(status.metrics)
+    }
+
+    private var isOnRecord: Bool {
+        guard let committed = core.committedConfiguration, committed.index <= applied else { return false }
+        return committed.configuration.member(core.id)?.store == core.store
     }
 
     private var diskStall: String? {

@@ -163,10 +163,11 @@ package struct StartPlanner {
         }
     }
 
-    /// The member at the address of this node with `-join`, if the bootstrap skipped it and its log has neither its name
-    /// nor its store yet.
+    /// This node, if it is a founder with `-join` that the bootstrap skipped, and its log has neither its name nor its
+    /// store yet. Only the founders file proves that: a later member may have the address, and be replaying the log.
     private func unnamedFounder(_ start: NodeSettings.Start, _ nodeName: String) -> MemberID? {
-        guard case .joining(let join) = start, membersToAsk.isEmpty, let stored, find(nodeName, in: stored) == nil
+        guard case .joining(let join) = start, founders != nil, membersToAsk.isEmpty,
+            let stored, find(nodeName, in: stored) == nil
         else { return nil }
         let unnamed = OwnMember.peers(stored.members.filter(\.nodeName.isEmpty))
         let own: HostPort? = localAddress(among: unnamed.map(\.address), join)

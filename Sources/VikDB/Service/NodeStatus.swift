@@ -190,6 +190,8 @@ package struct NodeStatus: Sendable, Equatable {
     package var peerSecurity = PeerSecurity.none
     /// Whether a damaged table keeps the node from applying further entries.
     package var isHaltedByDamage: Bool = false
+    /// Whether the node has applied a configuration that records its store.
+    package var isOnRecord: Bool = false
     /// `-accept-plain-peers`
     package var acceptsPlainPeers = false
     /// Peers that are connected without encryption, although this node would encrypt.

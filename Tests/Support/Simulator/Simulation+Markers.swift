@@ -2,6 +2,7 @@ import NIOCore
 import VikDB
 import VikNode
 import VikPlatform
+import VikService
 import VikTestSupport
 import VikWire
 
@@ -58,14 +59,14 @@ extension Simulation {
         let file = foundersFile(on: node.disk)
         guard node.isInstalled, node.disk.contents(of: file.path) != nil else { return }
         at(process, after: Self.removalInterval) { [unowned self] in
-            let losesPower = isFaulty && chance(process.shell.applied > 0 ? 50 : 1)
+            let isOnRecord = process.board.status.isOnRecord
+            let losesPower = isFaulty && chance(isOnRecord ? 50 : 1)
             if losesPower { node.disk.crashAfter(calls: .random(in: 0...2, using: &random)) }
-            let isRemoved = try? file.removeIfUsed(appliedIndex: process.shell.applied)
-            if isRemoved == true { node.claims.hasRemovedFounders = true }
+            if isOnRecord, (try? file.remove()) != nil { node.claims.hasRemovedFounders = true }
             if losesPower {
                 coverage[.crashInFounding] += 1
                 end(process, keep: drawKeep(), restartAfter: draw(10_000...300_000))
-            } else if isRemoved == false {
+            } else if !isOnRecord {
                 scheduleFoundersRemoval(by: process)
             }
         }

@@ -2,7 +2,7 @@ import NIOCore
 import VikPlatform
 import VikWire
 
-/// The right to found a cluster. It lies on the data disk, and the node removes it once its store has an entry. So an
+/// The right to found a cluster. It lies on the data disk, and the node removes it once its store is on record. So an
 /// emptied or unmounted disk never founds a second cluster.
 package struct FoundersFile: Sendable {
     private static let maxBytes: UInt64 = 1 << 20
@@ -34,13 +34,10 @@ package struct FoundersFile: Sendable {
         return text
     }
 
-    /// An entry that is applied is also durable, so from then on the store itself names the members.
-    ///
-    /// - Returns: false if the node still needs the file.
-    package func removeIfUsed(appliedIndex: LogIndex) throws(StorageError) -> Bool {
-        guard appliedIndex > 0 else { return false }
+    /// Call it once the node has applied the entry that records its store. That entry is also durable, so from then on
+    /// the store itself says who the node is.
+    package func remove() throws(StorageError) {
         try fileSystem.remove(path)
         try fileSystem.syncDirectory(directory)
-        return true
     }
 }

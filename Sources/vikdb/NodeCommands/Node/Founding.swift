@@ -29,14 +29,13 @@ struct Founding {
         }
     }
 
-    func removeFileAfterFirstEntry(of node: Node, logger: Logger) {
+    func removeFileOnceOnRecord(of node: Node, logger: Logger) {
         guard founders != nil else { return }
         let advice = "remove \(file.path) once the cluster runs, or an emptied store could found another"
         let hasStarted = DetachedThread.run { [file] in
+            while !node.status.isOnRecord { sleepThread(for: Self.pollInterval) }
             do {
-                while try !file.removeIfUsed(appliedIndex: node.status.appliedIndex) {
-                    sleepThread(for: Self.pollInterval)
-                }
+                try file.remove()
             } catch {
                 logger.error("\(advice): \(error)")
             }

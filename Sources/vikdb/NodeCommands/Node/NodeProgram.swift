@@ -54,7 +54,7 @@ enum NodeProgram {
                 }
             }
             if let started {
-                founding?.removeFileAfterFirstEntry(of: started, logger: logger)
+                founding?.removeFileOnceOnRecord(of: started, logger: logger)
                 logger.notice(
                     "opened the store",
                     metadata: ["wal_path": "\(settings.logDirectory)", "sstable_dir": "\(settings.tableDirectory)"])

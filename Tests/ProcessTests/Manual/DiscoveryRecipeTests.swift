@@ -71,8 +71,8 @@ extension ProcessTests {
             let members = peerPorts.map { "127.0.0.1:\($0)" }.joined(separator: ",")
             let script = #"""
                 umask 077; certificates=\#(Repository.root.shellQuoted)/Tests/Fixtures/Certificates
-                cat $certificates/authority.pem >ca.pem; cat $certificates/node.pem >node.pem
-                cat $certificates/node.key >node.key; vikdb secret >secret; echo root.$(vikdb secret) >root.token
+                cat "$certificates"/authority.pem >ca.pem; cat "$certificates"/node.pem >node.pem
+                cat "$certificates"/node.key >node.key; vikdb secret >secret; echo root.$(vikdb secret) >root.token
                 node() {
                     env -u VIKDB_ENDPOINTS vikdb -node-id n$1 -addr 127.0.0.1:$1 -replication-port $2 -data-dir n$1 \
                         -cluster \#(members) -cluster-secret-file secret -root-token-file root.token \

@@ -6,8 +6,10 @@ import VikTestSupport
 /// Events that few random seeds reach. Each test forces one, whatever its seed, while all of the simulator's checks
 /// apply.
 @Suite(.serialized) struct RareEventScenarioTests {
-    /// ``RandomSeedsTests`` need not reach these. The scenarios of stores force the last one.
-    static let events: Set<Coverage.Counter> = [.snapshotsResumed, .throttledWrites, .httpDiskFull, .zombies]
+    /// ``RandomSeedsTests`` need not reach these. The scenarios of stores force the last two.
+    static let events: Set<Coverage.Counter> = [
+        .snapshotsResumed, .throttledWrites, .httpDiskFull, .zombies, .storesRejected,
+    ]
 
     private static let seeds = Seeds.list(Seeds.isExhaustive ? 4 : 1)
 

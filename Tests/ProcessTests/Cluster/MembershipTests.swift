@@ -231,7 +231,10 @@ extension ProcessTests {
             leader.kill()
             for node in cluster.nodes { try node.start() }
             try cluster.putAtLeader("/raw/after", body: "value", among: [other])
-            #expect(try other.members().map(\.nodeId) == [other.nodeName])
+            // A node publishes its members only at its next tick.
+            try poll(for: "\(other.nodeName) as the only member") {
+                try other.members().map(\.nodeId) == [other.nodeName] ? () : nil
+            }
         }
 
         // MARK: Rejections

@@ -242,6 +242,10 @@ extension Simulation {
         else { return false }
         return members.allSatisfy { node in
             guard let process = node.process, !node.isPaused, !process.isStopping, isIdle(process) else { return false }
+            // Entries get through before their connection is reported open, but a leader without one steps down.
+            guard node.position == leader || nodes[leader].process?.appendLinks.contains(node.position) == true else {
+                return false
+            }
             let own = process.shell.core
             return own.term == core.term && own.leader == core.id && own.lastIndex == core.lastIndex
                 && own.commit == core.commit && process.shell.applied == core.commit

@@ -13,7 +13,7 @@ import VikTestSupport
     /// With fewer seeds, some of the rare events that the simulator counts may never occur.
     private static let seedsForFullCoverage: UInt64 = 220
     /// Each of these once failed.
-    private static let regressionSeeds: [UInt64] = [285]
+    private static let regressionSeeds: [UInt64] = [285, 9_193_953_609]
 
     private static let repeatedSeeds: [UInt64] =
         Seeds.isExhaustive

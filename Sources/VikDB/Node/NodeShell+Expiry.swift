@@ -51,11 +51,17 @@ extension NodeShell {
             let limit = options.maxRecordsPerEntry
             lanes.runRead(.fetch) { [lanes] () throws(StorageError) in
                 let view = lanes.engine.view()
-                let scan = try DeadlineScan(view, from: start, after: served, in: term, limit: limit)
+                var scan = try DeadlineScan(view, from: start, after: served, in: term, limit: limit)
                 // Reading the due keys now spares the apply lane from waiting for the disk when it expires them. So
                 // one entry expires no more of them than stay in the block cache.
-                let lookups = try view.lookups(of: scan.due)
-                return ParallelRead.run(lookups, maxBytes: lanes.engine.options.readAheadBytes, on: lanes) { read in
+                var lookups = try view.lookups(of: scan.due)
+                // On a busy disk that may take a second, and leases guard locks.
+                if scan.mayPostponeKeys, !ParallelRead.isInMemory(lookups, of: lanes.engine) {
+                    scan.postponeKeys()
+                    lookups = try view.lookups(of: scan.due)
+                }
+                let maxBytes: Int = lanes.engine.options.readAheadBytes
+                return ParallelRead.run(lookups, maxBytes: maxBytes, on: lanes) { [scan, lookups] read in
                     var scan = scan
                     if read.count < lookups.count { scan.cut(to: max(1, lookups[read.count].deadlinePosition)) }
                     return .job(.deadlines(scan, in: term))

@@ -46,17 +46,20 @@ final class ParallelRead: Sendable {
     static func run(_ lookups: [KeyLookup], maxBytes: Int = .max, on lanes: NodeLanes, completion: @escaping Completion)
         -> NodeInput?
     {
-        let spacing = max(1, lookups.count / sampleSize)
-        // Other keys say nothing about a range.
-        let sample = lookups.indices.filter { $0.isMultiple(of: spacing) || lookups[$0].range != nil }
-        if (try? lanes.engine.view().hasInMemory(sample.map { lookups[$0] })) == true {
-            return completion(Summary(count: lookups.count, bytes: 0))
-        }
+        if isInMemory(lookups, of: lanes.engine) { return completion(Summary(count: lookups.count, bytes: 0)) }
         let weight = lookups.reduce(0) { $0 + min($1.weight, weightPerJob) }
         let jobs = min(maxJobs, (weight + weightPerJob - 1) / weightPerJob)
         let read = ParallelRead(lookups, maxBytes: maxBytes, jobs: jobs, lanes: lanes, completion: completion)
         for _ in 0..<jobs { read.submitJob() }
         return nil
+    }
+
+    /// Judges by a sample.
+    static func isInMemory(_ lookups: [KeyLookup], of engine: Engine) -> Bool {
+        let spacing = max(1, lookups.count / sampleSize)
+        // Other keys say nothing about a range.
+        let sample = lookups.indices.filter { $0.isMultiple(of: spacing) || lookups[$0].range != nil }
+        return (try? engine.view().hasInMemory(sample.map { lookups[$0] })) == true
     }
 
     private var isDone: Bool {

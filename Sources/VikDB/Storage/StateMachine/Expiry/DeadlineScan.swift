@@ -12,6 +12,8 @@ package struct DeadlineScan: Sendable {
 
         /// The time on the cluster's clock at the previous scan.
         var time = ClusterTime.start
+        /// Whether the previous scan has left its keys to this one.
+        var hasPostponedKeys: Bool = false
 
         package init() {}
 
@@ -42,6 +44,7 @@ package struct DeadlineScan: Sendable {
     package private(set) var nextExpiry = ClusterTime.never
     /// The start of the next scan. It revisits ``due``, because an entry may leave some of them for later.
     package private(set) var start: Start
+    private let followsPostponement: Bool
 
     /// Finds up to `limit` deadlines that are due once the leader of `term` has served for `served`.
     package init(
@@ -49,6 +52,8 @@ package struct DeadlineScan: Sendable {
     ) throws(StorageError) {
         clock = try view.clock()
         self.start = start
+        self.start.hasPostponedKeys = false
+        followsPostponement = start.hasPostponedKeys
         let now = clock.time(after: served, in: term)
         let stop = try findOldest(view, before: now, limit: limit)
         self.start.all = due.first.map { ClusterRecord.deadline($0).key } ?? stop
@@ -72,6 +77,20 @@ package struct DeadlineScan: Sendable {
         due.removeLast(due.count - count)
         isCut = true
         hasBacklog = true
+    }
+
+    /// Whether both leases and keys are due. It is false after a postponement, or a steady flow of leases would keep
+    /// keys from expiring.
+    package var mayPostponeKeys: Bool {
+        !followsPostponement && due.contains(where: \.isOfLease) && !due.allSatisfy(\.isOfLease)
+    }
+
+    /// Leaves all but the leases to the next entry.
+    package mutating func postponeKeys() {
+        due.removeAll { !$0.isOfLease }
+        isCut = true
+        hasBacklog = true
+        start.hasPostponedKeys = true
     }
 
     /// - Returns: the key at which the due deadlines that it found end.
@@ -124,6 +143,10 @@ package struct DeadlineScan: Sendable {
         start.leases = leases.first.map { ClusterRecord.deadline($0).key } ?? position
         return leases
     }
+}
+
+extension Deadline {
+    fileprivate var isOfLease: Bool { if case .lease = subject { true } else { false } }
 }
 
 extension EngineView {

@@ -7,7 +7,7 @@
 openapi: 3.1.0
 info:
   title: VikDB
-  version: "0.11.0"
+  version: "0.12.0"
   summary: A replicated key-value store.
   description: |
     Keys and values are bytes, encoded as Base64 except under `/raw/`. Any node serves reads. Followers redirect or

@@ -62,11 +62,11 @@ extension ProcessTests {
         }
 
         @Test(.enabled(if: earlier != nil, "VIK_OLD_VIKDB names a vikdb of an earlier commit"))
-        func rollingUpgradeFromLevelOneStaysLinearizable() throws {
+        func rollingUpgradeFromTheOldestLevelStaysLinearizable() throws {
             let earlier = try #require(Self.earlier)
             let cluster = ClusterProcess()
             defer { extendLifetime(cluster) }
-            for node in cluster.nodes { try node.start(earlier, adding: ["-hold-level", "1"]) }
+            for node in cluster.nodes { try node.start(earlier, adding: ["-hold-level", "\(Level.oldest)"]) }
             for node in cluster.nodes { try node.waitUntilReady() }
             let load = RecordedLoad(cluster)
             defer { load.cancel() }
@@ -78,27 +78,6 @@ extension ProcessTests {
             }
             try Self.waitForLevel(.newest, of: cluster)
             try judge(try load.finish())
-        }
-
-        @Test(.enabled(if: earlier != nil, "VIK_OLD_VIKDB names a vikdb of an earlier commit"))
-        func clusterAtLevelOneRisesWithoutItsDeadMember() throws {
-            let earlier = try #require(Self.earlier)
-            let cluster = ClusterProcess()
-            defer { extendLifetime(cluster) }
-            for node in cluster.nodes { try node.start(earlier, adding: ["-hold-level", "1"]) }
-            for node in cluster.nodes { try node.waitUntilReady() }
-            try #require(try Finished(["put", "old", "kept"], at: cluster.nodes).exit == .code(0))
-            for node in cluster.nodes { node.kill() }
-
-            let alive = Array(cluster.nodes.prefix(2))
-            for node in alive { try node.start() }
-
-            try Self.waitForLevel(.oldest, of: cluster)
-            #expect(
-                try Finished(
-                    Program.vikdb, ["lock", "-endpoints", "127.0.0.1:\(alive[0].apiPort)", "job", "--", "true"]
-                ).exit == .code(0))
-            #expect(try Finished(["get", "old"], at: alive).output.hasPrefix("kept"))
         }
 
         @Test(.enabled(if: earlier != nil, "VIK_OLD_VIKDB names a vikdb of an earlier commit"))

@@ -23,7 +23,7 @@ from ._snapshot import Snapshot
 from ._types import Change, Entry, Revision
 from ._watch import AsyncWatch, Watch
 
-__version__ = "0.11.0"
+__version__ = "0.12.0"
 
 __all__ = [
     "AccessDenied",

@@ -61,7 +61,7 @@ extension FlagValues {
     static func level(_ text: String) throws -> Level {
         guard let number = UInt16(text), let level = Level(rawValue: number), level >= .oldest else {
             throw ValidationError(
-                "expected a level from \(Level.oldest) to \(Level.newest); give \(Level.oldest) to keep the way back to the previous release"
+                "expected a level from \(Level.oldest) to \(Level.newest); see docs/upgrades.md, \"Downgrading\""
             )
         }
         return level

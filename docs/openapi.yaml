@@ -1376,7 +1376,7 @@ paths:
           description: The node is running.
           headers: &livezHeaders
             Vik-Level:
-              description: The cluster level. `Idempotency-Key` needs cluster level 4.
+              description: The cluster level.
               required: true
               schema: {type: integer, minimum: 1}
           content:

@@ -8,18 +8,13 @@ extension VikClient {
     public struct Scan: AsyncSequence, Sendable {
         let client: VikClient
         var parameters: [String: String]
-        var showsLatestPages: Bool = false
 
         /// From the last key to the first.
         public func descending() -> Scan { setting("order", "desc") }
 
         /// Makes each page a separate read, which shows the writes before it. Such a scan may take any time, but can
         /// show a part of a transaction.
-        public func latestPages() -> Scan {
-            var scan = self
-            scan.showsLatestPages = true
-            return scan
-        }
+        public func latestPages() -> Scan { setting("pages", "latest") }
 
         /// Makes one node keep the state of the first page, so that the scan needs no history. It fails with
         /// ``VikError/Code/gone`` if the node has dropped that state: after a minute without a read, or sooner under
@@ -95,7 +90,7 @@ extension VikClient {
             public func makeAsyncIterator() -> AsyncIterator {
                 AsyncIterator(
                     client: scan.client, hasValues: scan.parameters["keys_only"] == nil,
-                    readsHistory: scan.parameters["at"] != nil, showsLatestPages: scan.showsLatestPages,
+                    readsHistory: scan.parameters["at"] != nil,
                     path: "/kv/range?encoding=base64" + scan.parameters.map { "&\($0)=\($1)" }.joined())
             }
 
@@ -103,7 +98,6 @@ extension VikClient {
                 fileprivate let client: VikClient
                 fileprivate let hasValues: Bool
                 fileprivate let readsHistory: Bool
-                fileprivate let showsLatestPages: Bool
                 fileprivate var path: String?
                 fileprivate var hasFailed = false
 
@@ -125,14 +119,8 @@ extension VikClient {
                     let namesState = readsHistory || path.contains("&pin=") || path.contains("&pages=")
                     let request = namesState ? .history(path) : APIRequest(.get, path)
                     let page = try RangeResponse(parsing: await client.sendWithinPageLimit(request))
-                    self.path = showsLatestPages ? page.nextPath.map(Self.withLatestPages) : page.nextPath
+                    self.path = page.nextPath
                     return page
-                }
-
-                /// The first page is the same either way, so only the path of a later one says which is wanted.
-                private static func withLatestPages(_ path: String) -> String {
-                    path.split(separator: "&").map { $0.hasPrefix("pages=") ? "pages=latest" : $0 }
-                        .joined(separator: "&")
                 }
             }
         }

@@ -10,7 +10,7 @@ import VikTestSupport
     private static let noLeader = PlayedNode.Reply.rejection("not_applied", code: "no_leader")
 
     @Test func retriesCarryTheSameIdempotencyKey() async throws {
-        let node = try PlayedNode(level: 4) { _, number in number == 0 ? .hangUp : .ok }
+        let node = try PlayedNode { _, number in number == 0 ? .hangUp : .ok }
         let db = VikClient.patient([node.url])
         for _ in 0..<2 { #expect(try await db.put("a", "b") == 7) }
         let keys = node.values(of: "Idempotency-Key").compactMap(\.self)
@@ -18,10 +18,9 @@ import VikTestSupport
         #expect(keys[0] == keys[1] && keys[1] != keys[2])
     }
 
-    @Test(arguments: [(3, true), (4, false)])
-    func writeWithoutAnIdempotencyKeyIsSentOnce(level: Int, usesKeys: Bool) async throws {
-        let node = try PlayedNode(level: level) { _, _ in .hangUp }
-        let db = VikClient.patient([node.url, node.url], configuration: .init(usesIdempotencyKeys: usesKeys))
+    @Test func writeWithoutAnIdempotencyKeyIsSentOnce() async throws {
+        let node = try PlayedNode { _, _ in .hangUp }
+        let db = VikClient.patient([node.url, node.url], configuration: .init(usesIdempotencyKeys: false))
         let error = await #expect(throws: VikError.self) { try await db.put("a", "b") }
         #expect(error?.outcome == .unknown && node.values(of: "Idempotency-Key") == [nil])
     }
@@ -42,7 +41,7 @@ import VikTestSupport
     }
 
     private static func expectUnknownOutcome(first: PlayedNode.Reply, later: PlayedNode.Reply) async throws {
-        let node = try PlayedNode(level: 4) { _, number in number == 0 ? first : later }
+        let node = try PlayedNode { _, number in number == 0 ? first : later }
         let error = await #expect(throws: VikError.self) {
             try await VikClient([node.url], timeout: .seconds(5)).put("a", "b")
         }
@@ -50,7 +49,7 @@ import VikTestSupport
     }
 
     @Test(.tags(.realTime)) func rejectedAndUnsentWritesAreReportedAsNotApplied() async throws {
-        let node = try PlayedNode(level: 4) { _, _ in Self.noLeader }
+        let node = try PlayedNode { _, _ in Self.noLeader }
         for url in [node.url, "http://127.0.0.1:\(Ports.take())"] {
             var configuration = VikClient.Configuration()
             // Otherwise the deadline could cut short an attempt that was sent, which rightly has an unknown outcome.
@@ -88,13 +87,13 @@ import VikTestSupport
 
     /// A single endpoint may be a load balancer with one hung backend.
     @Test(.tags(.realTime)) func singleEndpointIsRetriedAfterAnAttemptTimesOut() async throws {
-        let proxy = try PlayedNode(level: 4) { _, number in number == 0 ? .silence : .ok }
+        let proxy = try PlayedNode { _, number in number == 0 ? .silence : .ok }
         #expect(try await VikClient([proxy.url], timeout: .seconds(6)).put("a", "b") == 7)
     }
 
     @Test func writeSkipsAProxyWhoseNodeIsDown() async throws {
-        let proxy = try PlayedNode(level: 0) { _, _ in .text(.badGateway, "<html>") }
-        let node = try PlayedNode(level: 4) { _, _ in .ok }
+        let proxy = try PlayedNode(isProxyWithoutNode: true) { _, _ in .text(.badGateway, "<html>") }
+        let node = try PlayedNode { _, _ in .ok }
         #expect(try await VikClient.patient([proxy.url, node.url]).put("a", "b") == 7)
         #expect(proxy.targets.isEmpty)
     }
@@ -143,7 +142,7 @@ import VikTestSupport
         .rejection("not_applied", code: "node_failed"),
     ])
     func aLockWaiterOutlastsTemporaryErrors(error: PlayedNode.Reply) async throws {
-        let node = try PlayedNode(level: 4) { path, number in
+        let node = try PlayedNode { path, number in
             if [0, 2, 5].contains(number) { return error }
             if number == 4 { return .text(.notFound, "<html>") }
             return Self.freeLock(path)
@@ -159,7 +158,7 @@ import VikTestSupport
     }
 
     @Test func aLockWorksBehindAProxyThatForbidsItsQueue() async throws {
-        let proxy = try PlayedNode(level: 4) { path, _ in
+        let proxy = try PlayedNode { path, _ in
             path.hasPrefix("/kv/range") ? .text(.forbidden, "<html>") : Self.freeLock(path)
         }
         #expect(try await VikClient.patient([proxy.url]).withLock("a") { $0 } == 7)
@@ -176,7 +175,7 @@ import VikTestSupport
     }
 
     @Test func aChosenIdempotencyKeyIsSentAsItIs() async throws {
-        let node = try PlayedNode(level: 4) { _, _ in .ok }
+        let node = try PlayedNode { _, _ in .ok }
         let db = VikClient.patient([node.url])
         try await db.withIdempotencyKey("order-7").put("a", "b")
         let error = await #expect(throws: VikError.self) { try await db.withIdempotencyKey("a\r\nb: c").delete("a") }

@@ -11,7 +11,7 @@ import VikTestSupport
     /// Holds a lock with a TTL of 3 s for longer than it lasts without a renewal.
     private static func hold(renewals: @escaping @Sendable (_ number: Int) -> PlayedNode.Reply) async throws {
         let count = Shared(0)
-        let node = try PlayedNode(level: 4) { path, _ in
+        let node = try PlayedNode { path, _ in
             if path.hasPrefix("/lease/renew") {
                 count.change { $0 += 1 }
                 return renewals(count.value)
@@ -30,7 +30,7 @@ import VikTestSupport
     }
 
     @Test(.tags(.realTime)) func waitBehindOtherReleasesDoesNotUseUpTheTimeOfARelease() async throws {
-        let node = try PlayedNode(level: 4) { path, _ in
+        let node = try PlayedNode { path, _ in
             path == "/lease" ? .text(.ok, Self.renewed) : .delayed(.milliseconds(300), Self.renewed)
         }
         let db = VikClient.patient([node.url])

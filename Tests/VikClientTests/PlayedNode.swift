@@ -23,13 +23,13 @@ final class PlayedNode: Sendable {
     private let script: Script
 
     /// - Parameters:
-    ///   - level: the cluster's; idempotency keys need 4. With 0, probes get a 502.
+    ///   - isProxyWithoutNode: whether probes get a 502.
     ///   - endsProbes: whether to close each connection after its probe.
     ///   - reply: gets the request's target, and the number of requests before it.
     init(
-        level: Int = 3, endsProbes: Bool = false, _ reply: @escaping @Sendable (String, Int) -> Reply
+        isProxyWithoutNode: Bool = false, endsProbes: Bool = false, _ reply: @escaping @Sendable (String, Int) -> Reply
     ) throws {
-        let script = Script(level: level, endsProbes: endsProbes, reply: reply)
+        let script = Script(isProxyWithoutNode: isProxyWithoutNode, endsProbes: endsProbes, reply: reply)
         listener = try ServerBootstrap(group: MultiThreadedEventLoopGroup.singleton)
             .childChannelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
@@ -56,14 +56,14 @@ final class PlayedNode: Sendable {
 }
 
 private final class Script: Sendable {
-    let level: Int
+    let isProxyWithoutNode: Bool
     let endsProbes: Bool
     let reply: @Sendable (String, Int) -> PlayedNode.Reply
     let heads = Mutex<[HTTPRequestHead]>([])
     let connections = Mutex(0)
 
-    init(level: Int, endsProbes: Bool, reply: @escaping @Sendable (String, Int) -> PlayedNode.Reply) {
-        self.level = level
+    init(isProxyWithoutNode: Bool, endsProbes: Bool, reply: @escaping @Sendable (String, Int) -> PlayedNode.Reply) {
+        self.isProxyWithoutNode = isProxyWithoutNode
         self.endsProbes = endsProbes
         self.reply = reply
     }
@@ -94,9 +94,11 @@ private final class PlayedConnection: ChannelInboundHandler {
     private func answer(_ head: HTTPRequestHead, _ context: ChannelHandlerContext) {
         guard head.uri != "/livez" else {
             let connection = script.endsProbes ? "close" : "keep-alive"
-            write(
-                script.level == 0 ? .badGateway : .ok, "", ["Connection": connection, "Vik-Level": "\(script.level)"],
-                to: context)
+            if script.isProxyWithoutNode {
+                write(.badGateway, "", ["Connection": connection], to: context)
+            } else {
+                write(.ok, "", ["Connection": connection, "Vik-Level": "13"], to: context)
+            }
             if script.endsProbes { context.close(promise: nil) }
             return
         }

@@ -51,7 +51,7 @@ import VikTestSupport
     }
 
     @Test func lockIsPolledOnTheRouteThatItsClientHasLearned() async throws {
-        let proxy = try PlayedNode(level: 4) { path, _ in
+        let proxy = try PlayedNode { path, _ in
             if path.hasPrefix("/lease") { return .text(.ok, #"{"id":5,"deleted":0,"gone":[]}"#) }
             if path.hasPrefix("/kv/range") { return .text(.ok, #"{"items":[]}"#) }
             return path.contains("wait=") ? .silence : .ok

@@ -37,7 +37,6 @@ import VikClient
     private struct Run {
         var call: RequestCall
         var forwards: Bool
-        let clusterHasKeys: Bool
         var events: [Event] = []
         /// The attempts that may have been applied.
         var open: [(key: String?, isForwarded: Bool)] = []
@@ -63,7 +62,7 @@ import VikClient
 
         private mutating func outcome(of event: Event) throws(VikError) -> RequestCall.Outcome {
             if event == .noConnection { return .failed("refused") }
-            let transmission = try call.transmission(forwarded: forwards, clusterHasKeys: clusterHasKeys)
+            let transmission = call.transmission(forwarded: forwards)
             let key = transmission.request.fields.first { $0.name == "Idempotency-Key" }?.value
             for earlier in open {
                 let isHarmless = earlier.key == nil && call.request.mayRepeat && !earlier.isForwarded
@@ -110,7 +109,7 @@ import VikClient
     @Test(arguments: ["/kv/a2V5", "/lease"], [false, true])
     func writeThatMayHaveArrivedIsNeverReportedAsNotAppliedOrRepeatedUnsafely(path: String, mayRepeat: Bool) {
         var sequences = 0
-        for choice in 0..<32 {
+        for choice in 0..<16 {
             func isSet(_ bit: Int) -> Bool { choice & (1 << bit) != 0 }
             var request = APIRequest(.post, path)
             request.mayRepeat = mayRepeat
@@ -120,7 +119,7 @@ import VikClient
                 request, spareKey: isSet(2) ? "spare" : nil, endpointCount: 3, first: 0,
                 during: Self.start...Self.start + .seconds(10), isStrict: true, silence: .seconds(1),
                 maxAttempt: .seconds(3))
-            sequences += Run(call: call, forwards: isSet(3), clusterHasKeys: isSet(4)).explore(depth: 3)
+            sequences += Run(call: call, forwards: isSet(3)).explore(depth: 3)
         }
         #expect(sequences > 1_000)
     }

@@ -25,7 +25,7 @@ import VikTestSupport
     }
 
     private func client(_ targets: [APITarget], timeout: Duration) -> VikClient {
-        var configuration = VikClient.Configuration()
+        var configuration = VikClient.Configuration(usesIdempotencyKeys: false)
         configuration.triesEveryEndpoint = true
         return VikClient(targets: targets, timeout: timeout, configuration: configuration)
     }

@@ -89,13 +89,6 @@ struct MemberAddressTests {
         #expect(!node.localHello(to: 3).admitsPeer(at: ShellHarness.address(3)))
     }
 
-    @Test func nodeWithoutALeaderAsksNoMemberOfAnEarlierRelease() throws {
-        let node = try Self.follower()
-        node.connect(3, features: HelloFeatures.own.subtracting(.addresses))
-        for _ in 0..<300 { node.tick() }
-        #expect(Set(node.peers.asked) == [ShellHarness.address(2)])
-    }
-
     /// The old machines of a moved majority can elect a leader among themselves.
     @Test(arguments: [false, true]) func nodeWithALeaderAsksOnlyIfAMemberRejectsIt(isRejected: Bool) throws {
         let node = try Self.follower()

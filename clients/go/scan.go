@@ -5,7 +5,6 @@ import (
 	"errors"
 	"net/http"
 	"strconv"
-	"strings"
 	"time"
 )
 
@@ -43,6 +42,7 @@ func (r Range) target(o options) (string, error) {
 	add("limit="+strconv.Itoa(r.Limit), r.Limit > 0 && r.Limit < 1000)
 	add("order=desc", r.Reverse)
 	add("keys_only=true", r.KeysOnly)
+	add("pages=latest", r.LatestPages)
 	add("snapshot=true", r.Snapshot)
 	return target, nil
 }
@@ -74,10 +74,7 @@ func (c *Client) Scan(ctx context.Context, keys Range, visit func(Entry) error, 
 				return nil
 			}
 		}
-		// Nodes of 0.10.0 reject this parameter, so it is sent only once the cluster has offered it.
-		if target = page.NextPath; keys.LatestPages && strings.Contains(target, "pages=") {
-			target = withParameter(target, "pages", "latest")
-		}
+		target = page.NextPath
 	}
 	return nil
 }

@@ -27,7 +27,6 @@ export async function look(previous) {
     }
     shown.sort((one, other) => one.node_id.localeCompare(other.node_id, 'en', { numeric: true }));
     const members = await Promise.all(shown.map((member) => ask(member, status)));
-    // The request fails while members run an earlier version.
     const { archive } = await json('cluster/archive', { patience }).catch(() => ({}));
     const copies = await json('cluster/check', { patience }).catch(() => undefined);
     return { time, status, archive, copies, ...withLeader(members, status) };

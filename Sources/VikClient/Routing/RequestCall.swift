@@ -109,16 +109,10 @@ package struct RequestCall: Sendable {
         return schedule.hasTriedOthers && !isStrict && !mayTryAnotherNode
     }
 
-    /// - Parameter clusterHasKeys: whether the cluster is known to honor idempotency keys.
-    /// - Throws: if the caller's idempotency key would be ignored.
-    package func transmission(forwarded: Bool, clusterHasKeys: Bool) throws(VikError) -> Transmission {
+    package func transmission(forwarded: Bool) -> Transmission {
         let routed = RoutedRequest(request, forwarded: forwarded)
         let needsKey = request.idempotencyKey != nil || !routed.mayRepeat
-        let key = clusterHasKeys && request.isRoutedByClient && needsKey ? idempotencyKey : nil
-        guard request.idempotencyKey == nil || key != nil else {
-            let reason = "not every member of the cluster supports idempotency keys yet"
-            throw mayBeApplied ? .lost(reason) : VikError(.unavailable, reason)
-        }
+        let key = request.isRoutedByClient && needsKey ? idempotencyKey : nil
         var sent = routed.request
         if let key { sent.fields.append((name: "Idempotency-Key", value: key)) }
         let canMoveOn = (routed.mayRepeat || key != nil) && !isLastAttempt

@@ -43,8 +43,6 @@ struct RequestRouter: Sendable {
     private static let minAttempt = Duration.milliseconds(500)
     /// Nodes redirect at most twice: to the leader, and from a node that has just lost leadership.
     private static let maxRedirects = 5
-    /// The lowest `Vik-Level` with idempotency keys.
-    private static let idempotencyLevel = 4
 
     let endpoints: [APITarget]
     let dialer: Dialer
@@ -57,8 +55,6 @@ struct RequestRouter: Sendable {
     private var hasConnected = false
     private var connection: NodeConnection?
     private var lastResponse = Instant.now
-    /// Nil until a node has responded to a probe.
-    private var clusterHasIdempotencyKeys: Bool?
     private var keylessUntil = Instant.now
 
     /// - Parameter endpoints: at least one, in the order in which to try them.
@@ -226,8 +222,7 @@ struct RequestRouter: Sendable {
         } catch {
             return .failure(error)
         }
-        let transmission = try call.transmission(
-            forwarded: route.forwards, clusterHasKeys: clusterHasIdempotencyKeys == true)
+        let transmission = call.transmission(forwarded: route.forwards)
         let sent = Instant.now
         do throws(ConnectionError) {
             let response = try await connection.exchange(transmission.request, call.limit(transmission.silence))
@@ -251,7 +246,7 @@ struct RequestRouter: Sendable {
         let connection: NodeConnection
         // Behind a load balancer, a connection from before another's failure may lead to the same node.
         if let idle = self.connection.take(), idle.target == target, idle.route == proxyRoute, idle.isOpen {
-            if clusterHasIdempotencyKeys != nil, .now - lastResponse < Self.maxIdle { return idle }
+            if .now - lastResponse < Self.maxIdle { return idle }
             connection = idle
         } else {
             let timeout = target == endpoint ? call.silence : min(call.silence, Self.maxDetour)
@@ -260,12 +255,10 @@ struct RequestRouter: Sendable {
         }
         guard probes else { return connection }
         let response = try await connection.exchange(APIRequest(.get, "/livez"), call.limit(call.silence))
-        let level = response.headers.first(name: "Vik-Level").flatMap { Int($0) } ?? 0
         // A server error without a level comes from a proxy whose node is down.
-        if level == 0, response.status >= 500, call.isStrict {
+        if response.status >= 500, !response.headers.contains(name: "Vik-Level"), call.isStrict {
             throw ConnectionError("\(target) responds with status \(response.status)")
         }
-        clusterHasIdempotencyKeys = clusterHasIdempotencyKeys == true || level >= Self.idempotencyLevel
         // The node is stopping, or a proxy does not keep connections. Another request on this one would be lost.
         return response.endsConnection ? try await connect(to: target, probes: false, call) : connection
     }

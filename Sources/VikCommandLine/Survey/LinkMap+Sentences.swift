@@ -30,7 +30,6 @@ extension LinkMap {
             return report.currentPeers == nil ? report.trouble.map { "\(node.label): \($0)" } : nil
         }
         guard !others(than: node).contains(where: { isBroken(between: node, and: $0) }) else { return nil }
-        // Nodes of an earlier version do not say whether it is still connected.
         let isConnected = others(than: node).contains { link(from: $0, to: node) != nil }
         let cause = isConnected ? "it hangs, or a link has just broken" : "it is down, or cannot be reached"
         return "\(node.label) does not report its status: \(cause)."

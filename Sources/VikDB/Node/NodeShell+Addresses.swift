@@ -14,8 +14,7 @@ extension NodeShell {
         guard discovery.takeQuestion(reachesLeader: reachesLeader, now: now), cluster != .zero, !core.isRemoved else {
             return
         }
-        peers.askForAddresses(
-            AddressRequest(clusterID: cluster), at: addressesToAsk.filter { !members.lacks(.addresses, at: $0) })
+        peers.askForAddresses(AddressRequest(clusterID: cluster), at: addressesToAsk)
     }
 
     func updatePeers() {

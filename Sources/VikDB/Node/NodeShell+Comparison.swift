@@ -11,7 +11,7 @@ extension NodeShell {
             return false
         }
         let mayHaveLabels: Bool = applied < labelLookups.replayEnd || lanes.engine.hasTimeLabels
-        guard mayHaveLabels, level >= .labelRuns, members.understands(.labels, member) else {
+        guard mayHaveLabels, level >= .labelRuns else {
             comparison.settle(with: member, in: message.term)
             return false
         }
@@ -34,7 +34,7 @@ extension NodeShell {
     func continueComparisons() {
         if let pending = comparison.pending, let asksAt = pending.asksAt, now >= asksAt {
             // There is no timeout: a follower that cannot ask cannot acknowledge either.
-            if pending.term < core.term || !members.understands(.labels, pending.leader) {
+            if pending.term < core.term {
                 comparison.pending = nil
             } else {
                 peers.send(.labelRequest(pending.request), to: pending.leader)

@@ -135,9 +135,7 @@ extension NodeShell {
         installation.measured(disk, core: &core)
         diskChanged()
         if core.isLogFull, bytes >= 2 * disk.budget.segmentBytes { probeLog() }
-        // Earlier builds cannot read trimmed effects, so the level must rule out a downgrade.
-        let committedLevel: Level = core.committedConfiguration?.configuration.level ?? .first
-        lanes.engine.trimEffects(disk.isFull && committedLevel >= .cleanup)
+        lanes.engine.trimEffects(disk.isFull)
     }
 
     /// Frees space on a full disk, by a sweep or by a flush that lets the log shrink. Called once per tick.

@@ -57,9 +57,10 @@ package struct HelloFeatures: OptionSet, Sendable {
     /// A peer without these is outdated. ``logEnd`` is not among them, because a reply may clear it.
     package static let required: HelloFeatures = [
         .storeRejection, .diskReports, .questions, .healthReports, .expeditedReplies, .spaceReports, .checks,
+        .addresses, .labels,
     ]
     /// The features that every node of this build has.
-    package static let own: HelloFeatures = [.required, .logEnd, .addresses, .labels]
+    package static let own: HelloFeatures = [.required, .logEnd]
 }
 
 /// Where a node's log ends, and how far the node knows it to be committed.

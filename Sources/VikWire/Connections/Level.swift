@@ -29,8 +29,7 @@ package enum Level: UInt16, Comparable, CaseIterable, CustomStringConvertible, S
     case labelRuns = 11
     /// Archivers report their newest full backup, and can withdraw a report.
     case backupReports = 12
-    /// Every put changes a key's ``KeyMetadata/etcdVersion``, a put cannot keep the expiry of a missing key, and the
-    /// pages of a scan show one state.
+    /// Every put changes a key's ``KeyMetadata/etcdVersion``, and a put cannot keep the expiry of a missing key.
     case safeDefaults = 13
 
     /// The lowest level at which entries are written. The levels below it are still read and applied.

@@ -245,12 +245,10 @@ package enum MessageType: UInt8, Sendable, CaseIterable {
     case joinRequest = 48
     case joinReply = 49
     case timeoutNow = 50
-    /// Not sent to members that are known to lack ``HelloFeatures/addresses``.
     case addressRequest = 52
     case addressReply = 53
     /// Only sent to members that understand ``HelloFeatures/logEnd``.
     case storeVerdict = 56
-    /// Only sent to members that understand ``HelloFeatures/labels``.
     case labelRequest = 57
     case labelReply = 58
     case forwardedWrite = 64

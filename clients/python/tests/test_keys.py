@@ -218,12 +218,10 @@ def test_a_scan_whose_state_no_node_has_fails_instead_of_showing_another(fake_no
     assert [len(node.requests) for node in nodes] == [2, 1]
 
 
-def test_the_latest_pages_are_asked_for_only_once_the_cluster_knows_the_parameter(fake_node):
-    paths = ["/kv/range?start=Yg", "/kv/range?start=Yw&pages=7&encoding=base64", ""]
-    node = fake_node(*(success(items=[], next_path=path) for path in paths))
+def test_the_latest_pages_are_asked_for_in_the_first_request(fake_node):
+    node = fake_node(success(items=[]))
     list(vikdb.Client(node.url, timeout=PATIENCE).scan(pages="latest"))
-    assert ["pages" in request.path for request in node.requests] == [False, False, True]
-    assert node.requests[2].path == "/kv/range?start=Yw&pages=latest&encoding=base64"
+    assert "pages=latest" in node.requests[0].path
 
 
 def test_earlier_states_can_be_read(db, key):

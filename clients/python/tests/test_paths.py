@@ -52,7 +52,7 @@ def test_a_snapshot_scan_stays_at_its_node_behind_nginx(proxied, key):
         db._router.route.turn += 1
     assert len(keys) == 9
 
-    # Earlier releases, like curl, send no Vik-Route.
+    # Other clients, like curl, send no Vik-Route.
     page = {"next_path": f"/kv/range?prefix={key}&snapshot=true"}
     count = 0
     while "next_path" in page:

@@ -53,16 +53,6 @@ final class MemberDirectory {
         member == own.id ? own.apiAddress : hellos[member]?.api
     }
 
-    /// Whether `member` is known to understand a feature of the protocol.
-    func understands(_ feature: HelloFeatures, _ member: MemberID) -> Bool {
-        hellos[member]?.understands(feature) ?? false
-    }
-
-    /// Whether the node at this address is known to lack a feature.
-    func lacks(_ feature: HelloFeatures, at address: String) -> Bool {
-        hellos.values.contains { !$0.understands(feature) && HostPort.areSame($0.address, address) }
-    }
-
     /// The highest level that all `members` allow; nil if any of them has not reported its level yet.
     func commonLevel(of members: [Member]) -> Level? {
         var common = Level.newest

@@ -67,14 +67,14 @@ struct StatusCommand: RemoteCommand {
         }
     }
 
-    /// Prints nothing for a node that predates checks.
+    /// Prints nothing for a node that does not respond.
     private func printCopies(_ db: VikClient) async throws {
         let request = APIRequest(.get, CheckOverview.path)
         guard let overview = try? await db.withTimeout(.zero).send(request, for: CheckOverview.self) else { return }
         try StandardOutput.write(line: overview.statusLine)
     }
 
-    /// Prints nothing for a node that has no archive, predates archives, or does not know.
+    /// Prints nothing for a node that has no archive, or does not know.
     ///
     /// - Parameter isCurrent: false if the node knows no leader, and so may have missed reports of the archiver.
     private func printArchive(_ db: VikClient, isCurrent: Bool) async throws {

@@ -102,7 +102,7 @@ final class HTTPReader {
                 // Most clients read on. The others leave their pin behind.
                 guard workload.isIssuing, workload.chance(95) else { return next() }
                 if path.contains("&pin=") { return page(path, of: prefix, at: node, (index, items)) }
-                // Below level 13 a path names no state.
+                // A node without history names no state.
                 guard path.contains("&pages=\(index)&") else { return next() }
                 return page(path, of: prefix, at: workload.anyNode(), (index, items))
             }

@@ -96,17 +96,6 @@ import VikWire
         }
     }
 
-    @Test(arguments: ["", "&pages=latest"]) func pathsHaveNoPagesWhileOlderMembersWouldRejectThem(query: String) throws
-    {
-        try withNode {
-            $0.node.heldLevel = .backupReports
-        } _: { node in
-            try fill(node)
-            let path = try #require(try get(node, "/kv/range?limit=1" + query).json["next_path"] as? String)
-            #expect(!path.contains("pages"))
-        }
-    }
-
     @Test(arguments: ["pages=", "pages=newest", "pages=1&at=1", "pages=latest&snapshot=true", "pages=99999999"])
     func unknownOrContradictoryPagesAreRejected(query: String) throws {
         try withNode { node throws in #expect(try get(node, "/kv/range?" + query).status == 400) }

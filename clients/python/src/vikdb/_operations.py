@@ -256,12 +256,13 @@ class Operations:
             limit=None if limit is None else min(arguments.integer(limit, "limit", minimum=1), 1000),
             order="desc" if reverse else None,
             keys_only=bool(keys_only),
+            pages=pages,
             snapshot=bool(snapshot),
             at=arguments.point(at, "at"),
             consistency=_consistency(stale),
             **{name: arguments.to_bytes(bound, name) for name, bound in bounds.items() if bound is not None},
         )
-        return self._scan(path, limit, reads_past=at is not None, wants_latest=pages == "latest")
+        return self._scan(path, limit, reads_past=at is not None)
 
     def history(
         self,
@@ -311,9 +312,7 @@ class Operations:
     async def _send(self, request: Request) -> Json:
         return (await self._router.send(request)).fields
 
-    async def _scan(
-        self, path: str, limit: int | None, reads_past: bool, wants_latest: bool
-    ) -> AsyncGenerator[Entry, None]:
+    async def _scan(self, path: str, limit: int | None, reads_past: bool) -> AsyncGenerator[Entry, None]:
         count = 0
         turn = None
         while path:
@@ -326,9 +325,6 @@ class Operations:
                 if count == limit:
                     return
             path = page.get("next_path", "")
-            if wants_latest:
-                # Nodes of 0.10.0 reject `pages`, so it is sent only once the cluster has offered it.
-                path = _PAGES_VERSION.sub("latest", path)
             # Only the node that has pinned a snapshot can continue it.
             turn = response.turn if "&pin=" in path else None
 

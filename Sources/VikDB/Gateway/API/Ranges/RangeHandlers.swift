@@ -81,12 +81,7 @@ extension RangeRequest {
     fileprivate mutating func prepareNextPage(after read: Served<RangePage>, at status: NodeStatus) {
         if at != nil { at = .index(read.index) }
         pin = read.value.pin.map { PinHandle(member: status.memberID, id: $0) }
-        if status.level < .safeDefaults {
-            // The next page may be read at another member, and older ones reject this parameter.
-            pages = nil
-        } else if pages == nil, !hasFixedState, status.history != nil {
-            pages = .version(read.index)
-        }
+        if pages == nil, !hasFixedState, status.history != nil { pages = .version(read.index) }
     }
 }
 

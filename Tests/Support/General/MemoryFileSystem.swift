@@ -24,7 +24,21 @@ package final class MemoryFileSystem: FileSystem {
         case ignoresAdvice
     }
 
+    /// Reads that go wrong although the medium is intact. Those that the page cache serves are not affected.
+    package struct ReadFault: Sendable {
+        /// The end of the paths that it affects.
+        package let suffix: String
+        /// Whether a read returns a wrong bit instead of EIO.
+        package let flipsBit: Bool
+
+        package init(suffix: String, flipsBit: Bool = false) {
+            self.suffix = suffix
+            self.flipsBit = flipsBit
+        }
+    }
+
     private let disk: Mutex<Disk>
+    private let currentReadFault: Mutex<ReadFault?> = Mutex(nil)
     fileprivate let reads = Atomic<UInt64>(0)
 
     /// - Parameter capacity: the size in bytes; writes beyond it fail as on a full device.
@@ -220,6 +234,12 @@ extension MemoryFileSystem {
         set { disk.withLock { $0.unreadablePaths = newValue } }
     }
 
+    /// A copy of the disk does not have it.
+    package var readFault: ReadFault? {
+        get { currentReadFault.withLock { $0 } }
+        set { currentReadFault.withLock { $0 = newValue } }
+    }
+
     package var pageCache: PageCache {
         get { disk.withLock { $0.pageCache } }
         set { disk.withLock { $0.pageCache = newValue } }
@@ -262,7 +282,11 @@ private final class MemoryFile: File {
 
     func read(at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer) throws(StorageError) -> Int {
         fileSystem.reads.add(1, ordering: .relaxed)
-        return try call("read") { node throws(StorageError) in node.current.read(at: Int(offset), into: buffer) }
+        let count = try call("read") { node throws(StorageError) in node.current.read(at: Int(offset), into: buffer) }
+        guard count > 0, let fault = fileSystem.readFault, path.hasSuffix(fault.suffix) else { return count }
+        guard fault.flipsBit else { throw .io(operation: "read", path: path, code: EIO) }
+        buffer[count / 2] ^= 1
+        return count
     }
 
     /// A fixed half of the blocks counts as cached, so that reads take both paths and runs stay reproducible.

@@ -60,7 +60,7 @@ extension SimulationProfile {
 
 /// A run that checks availability while the faults last (invariants 45 and 46). A ``Load`` overloads the cluster, and
 /// other clients give up early. Then one lane of one node hangs or is slow, or the logs of any set of nodes, or the
-/// leader's large frames are lost. Bound to its simulation.
+/// leader's large frames are lost, or one node cannot read its tables. Bound to its simulation.
 ///
 /// Without a fault, no renewal, small write or read may be rejected or take longer than ``healthyBound``, no node may
 /// report a stall, and the leader must stay. With one in a minority, each must succeed at the other nodes within
@@ -76,6 +76,8 @@ final class AvailabilityWorkload {
     static let faultyBound: UInt64 = 3_000_000
     /// How long a fault may still have effects after it has ended.
     private static let recovery: UInt64 = 4_000_000
+    /// The pause after reads have failed for twice the ``faultyBound``.
+    private static let longestRetryPause: UInt64 = 6_400_000
     static let bulkBytes = 40_000
 
     unowned let simulation: Simulation
@@ -132,6 +134,7 @@ final class AvailabilityWorkload {
     private func injectFault() {
         guard let leader = simulation.leaderPosition else { return simulation.fail("a busy cluster has no leader") }
         if simulation.profile.seed % 7 == 3 { return loseLargeFrames(of: leader) }
+        if simulation.profile.seed % 7 == 6 { return failTableReads(leader: leader) }
         if simulation.chance(30) { return delayLogs(leader: leader) }
         let position =
             simulation.chance(75) ? leader : Int.random(in: simulation.nodes.indices, using: &simulation.random)
@@ -146,6 +149,15 @@ final class AvailabilityWorkload {
         healthySince = now + time + Self.recovery
         simulation.run(for: time)
         if position == leader, simulation.leaderPosition != leader { simulation.coverage[.stalledLeaders] += 1 }
+    }
+
+    private func failTableReads(leader: Int) {
+        let time = 2 * Self.faultyBound
+        let position = pick(leader, Int.random(in: simulation.nodes.indices, using: &simulation.random))
+        faulty = [simulation.nodes[position]]
+        healthySince = now + time + Self.recovery + Self.longestRetryPause
+        simulation.failTableReads(of: position, for: time)
+        simulation.run(for: time)
     }
 
     private func loseLargeFrames(of leader: Int) {

@@ -29,6 +29,7 @@ package struct Coverage: Sendable {
         case joinReplies = "identities learned from a member"
         case cleanStops = "clean stops"
         case diskErrors = "node stopped by a disk error"
+        case readFaults = "times that tables became unreadable"
         case pageCacheKept = "page cache kept after a disk error"
         case pauses
         case slowDisks = "slow disks"

@@ -4,8 +4,8 @@ import VikStorage
 import VikTestSupport
 import VikWire
 
-/// Checks of the copies (invariant 55). No random fault damages a file or forks the history, so any finding is a false
-/// alarm unless a scenario has planted its cause.
+/// Checks of the copies (invariant 55). A finding is a false alarm unless a scenario has planted its cause, or it is
+/// damage after a fault of reads.
 extension Simulation {
     func scheduleRequestedCheck() {
         schedule(after: draw(300_000...4_000_000)) { [unowned self] in
@@ -20,7 +20,8 @@ extension Simulation {
         guard summary != process.seenChecks else { return }
         let hasEnded = summary.result != process.seenChecks.result || summary.index != process.seenChecks.index
         process.seenChecks = summary
-        if summary.hasFinding, !hasPlantedFault { fail("\(process.node.nodeName) raises a false alarm: \(summary)") }
+        let isExplained = hasPlantedFault || (hasHadReadFault && summary.difference == nil)
+        if summary.hasFinding, !isExplained { fail("\(process.node.nodeName) raises a false alarm: \(summary)") }
         if hasEnded, summary.result == .passed { coverage[.checksPassed] += 1 }
         if hasEnded, summary.result == .incomplete { coverage[.checksIncomplete] += 1 }
     }

@@ -12,6 +12,7 @@ extension Simulation {
         hasOperator = true
         scheduleFault()
         if profile.requestsChecks { scheduleRequestedCheck() }
+        if profile.failsReads { scheduleReadFault() }
         if profile.restoresBackups { scheduleBackup() }
     }
 
@@ -158,6 +159,7 @@ extension Simulation {
             }
             node.disk.failCall(after: 1 << 40, code: 0)
             node.disk.capacity = .max
+            node.disk.readFault = nil
             resume(node)
             guard node.process == nil else { continue }
             node.isRestartDue = false

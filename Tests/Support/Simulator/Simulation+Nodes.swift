@@ -204,15 +204,12 @@ extension Simulation {
                 crash(process.node, restartAfter: nil)
             } else if case .rolledBack = failure, process.node.rollback != nil {
                 noticeRollback(of: process, failure)
-            } else if process.node.expectsFailure {
+            } else if process.node.expectsFailure || (process.hasHadReadFault && core.isInstalling) {
+                // A node that cannot read back the snapshot that it is installing has neither state to go on with.
                 exitAfterDiskError(process)
             } else {
                 fail("\(process.node.nodeName) stopped: \(failure)")
             }
-        } else if process.shell.isPaused, !hasPlantedFault {
-            // The error has passed, so the operator's restart cures it.
-            if !process.node.expectsFailure { fail("\(process.node.nodeName) has stopped applying") }
-            if chance(2) || !isFaulty { exitAfterDiskError(process) }
         } else if process.shell.isClosed {
             coverage[.cleanStops] += 1
             end(process, keep: .all, restartAfter: draw(10_000...500_000))

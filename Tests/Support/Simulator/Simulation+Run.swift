@@ -69,6 +69,7 @@ extension Simulation {
         if profile.losesMajority { loseMajority() }
         if chance(75) { proveMajorityServes() }
         proveLiveness()
+        proveMergesResume()
         if chance(50) {
             // Cut power to the whole cluster, to show that no acknowledged write was only in memory.
             for node in nodes { crash(node, restartAfter: draw(10_000...100_000)) }

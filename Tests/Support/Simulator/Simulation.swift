@@ -45,6 +45,8 @@ package final class Simulation {
     var hasOperator: Bool = false
     /// Whether a scenario has given the checks of the copies something to find.
     var hasPlantedFault: Bool = false
+    /// Whether the checks of the copies may have found a damaged file.
+    var hasHadReadFault: Bool = false
     private var nextProcessNumber = 1
     /// The port for the next member that moves.
     var nextPort = 7_001

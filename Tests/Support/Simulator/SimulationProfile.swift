@@ -41,6 +41,8 @@ package struct SimulationProfile: Sendable {
     package var logsTime: Bool = false
     /// An operator starts checks of the copies, besides the scheduled ones.
     var requestsChecks: Bool = false
+    /// Tables become unreadable: see ``Simulation/scheduleReadFault()``.
+    var failsReads: Bool = false
 
     // The network. Probabilities are per thousand.
     package var lossChance = 0
@@ -218,6 +220,14 @@ package struct SimulationProfile: Sendable {
         if chance(40) { drawHistory(&random) }
         logsTime = chance(50)
         drawChecks()
+        drawReadFaults()
+    }
+
+    /// Call it last, since it shrinks the caches, which would hide the faults.
+    mutating func drawReadFaults() {
+        var random = SplitMix64(seed: seed ^ 0xe10)
+        failsReads = Int.random(in: 0..<3, using: &random) == 0
+        if failsReads { engineOptions.blockCacheBytes = min(engineOptions.blockCacheBytes, 8 << 10) }
     }
 
     mutating func drawChecks() {

@@ -149,5 +149,6 @@ extension SimulationProfile {
         engineOptions.level0SlowdownTables = 8
         engineOptions.level0StallTables = 12
         if chance(90) { drawHistory(&random) }
+        if !http.isTimely, clients == nil { drawReadFaults() }
     }
 }

@@ -3567,6 +3567,9 @@ components:
               description: Members connected without encryption. Present only with `-accept-plain-peers`.
               items: {type: string}
             disk_full: {type: boolean, description: "Present if the node's disk is full."}
+            halted:
+              type: boolean
+              description: Present if a table that cannot be read keeps the node from applying entries.
             trouble: {type: string, description: Why the node cannot serve. Absent if it can.}
             warnings: {$ref: "#/components/schemas/Warnings"}
     Peer:

@@ -4,7 +4,8 @@ extension VikClient {
     /// The entries of a range in the byte order of their keys, fetched a page at a time as you iterate.
     ///
     /// All pages show the state of the first one. Later pages read it from history, and fail with
-    /// ``VikError/Code/gone`` if no node has it any more.
+    /// ``VikError/Code/gone`` if no node has it any more. An access token without the right `history` can read it for
+    /// only ten minutes (`-watch-history`). For a longer scan, give it that right, or use ``latestPages()``.
     public struct Scan: AsyncSequence, Sendable {
         let client: VikClient
         var parameters: [String: String]

@@ -164,7 +164,7 @@ import VikWire
         let write = node.shell.propose(Proposal(Transaction(then: Self.increments(of: 6..<7))))
         node.shell.tick(300, running: Lane.allCases)
 
-        #expect(node.shell.failure == nil && node.findings == [file] && node.shell.status.isHaltedByDamage)
+        #expect(node.shell.failure == nil && node.findings == [file] && node.shell.status.isHalted)
         #expect(node.shell.outcome(of: write) != nil && !node.shell.isWritten(write))
         let notices = node.shell.lines.filter { $0.contains("cannot apply its log") }
         #expect(notices.count == 1 && node.shell.status.appliedIndex < node.shell.core.commit, "\(node.shell.lines)")
@@ -176,6 +176,88 @@ import VikWire
         if case .served? = stale {} else { Issue.record("\(String(describing: stale))") }
     }
 
+    private static let unreadableTables = MemoryFileSystem.ReadFault(suffix: ".sst")
+
+    @Test func writesResumeWithinSecondsOfAnErrorThatLastsOne() throws {
+        let node = try Node()
+        node.disk.readFault = Self.unreadableTables
+        let condition = Transaction.Operation.put(key: Array("key6".utf8), value: [1], .limited(.seconds(900)))
+        _ = node.shell.propose(Proposal(Transaction(then: [condition])))
+        node.shell.tick(100, running: Lane.allCases)
+        try #require(node.shell.status.isHalted && !node.shell.status.endsWatches)
+
+        node.disk.readFault = nil
+        node.shell.tick(100, running: Lane.allCases)
+
+        let write = node.shell.put([1])
+        node.shell.tick(5, running: Lane.allCases)
+        #expect(node.shell.isWritten(write) && node.shell.status.complaint == nil)
+        let changed = RangeQuery(start: Array("key6".utf8), end: [], limit: 1, maxBytes: .max)
+        #expect(try node.shell.engine.view().page(changed).items.map(\.value) == [[1]])
+        node.shell.tick(1_000, running: Lane.allCases)
+        #expect(node.findings.isEmpty && node.shell.lines.contains { $0.contains("applies its log again") })
+    }
+
+    @Test func wrongChecksumStaysReportedUntilACheckHasPassed() throws {
+        let node = try Node()
+        let file = try node.flipBit(inFileEndingIn: ".sst")
+        _ = node.shell.propose(Proposal(Transaction(then: Self.increments(of: 6..<7))))
+        node.shell.tick(5, running: [.log, .apply])
+
+        try node.flipBit(inFileEndingIn: ".sst")
+        node.shell.tick(3_000, running: Lane.allCases)
+
+        #expect(!node.shell.status.isHalted && node.findings == [file])
+        _ = node.shell.administer(.check)
+        node.shell.tick(200, running: Lane.allCases)
+        #expect(node.findings.isEmpty)
+    }
+
+    @Test func lastingDamageIsLoggedOnceAndEndsWatches() throws {
+        let node = try Node()
+        try node.flipBit(inFileEndingIn: ".sst")
+        _ = node.shell.propose(Proposal(Transaction(then: Self.increments(of: 6..<7))))
+        node.shell.tick(300, running: Lane.allCases)
+        let lines = node.shell.lines
+
+        node.shell.tick(6_000, running: Lane.allCases)
+
+        #expect(node.shell.lines == lines && node.shell.status.endsWatches)
+    }
+
+    @Test func haltedNodeAnswersACheckAtOnce() throws {
+        let node = try Node()
+        try node.flipBit(inFileEndingIn: ".sst")
+        _ = node.shell.propose(Proposal(Transaction(then: Self.increments(of: 6..<7))))
+        node.shell.tick(5, running: Lane.allCases)
+
+        _ = node.shell.administer(.check)
+        node.shell.tick(110, running: Lane.allCases)
+
+        let summary = node.shell.status.checks.summary
+        #expect(summary.index == node.shell.core.commit && summary.result == .failed, "\(summary)")
+    }
+
+    @Test(arguments: [false, true]) func flushesAndMergesResumeAfterAnErrorHasPassed(isFlush: Bool) throws {
+        let node = try Node()
+        _ = node.shell.put([1], key: "key3")
+        node.shell.tick(5, running: Lane.allCases)
+        if !isFlush { node.shell.engine.requestFlush() }
+        node.shell.tick(5, running: Lane.allCases)
+        node.disk.readFault = Self.unreadableTables
+        if isFlush { node.shell.engine.requestFlush() } else { node.shell.engine.requestMerge() }
+        node.shell.tick(100, running: Lane.allCases)
+        try #require(node.shell.core.health.isUnhealthy && node.shell.failure == nil)
+
+        node.disk.readFault = nil
+        node.shell.tick(100, running: Lane.allCases)
+
+        #expect(!node.shell.core.health.isUnhealthy && node.shell.engine.backlog.flush == nil)
+        node.shell.engine.requestMerge()
+        node.shell.tick(100, running: Lane.allCases)
+        #expect(node.shell.engine.statistics.tableCount == 1)
+    }
+
     @Test func expiryThatMeetsDamageStopsNoNode() throws {
         let node = try Node(lifetime: .limited(.seconds(5)))
         let file = try node.flipBit(inFileEndingIn: ".sst")
@@ -185,7 +267,7 @@ import VikWire
         #expect(node.shell.failure == nil && node.findings == [file])
     }
 
-    @Test func mergeThatMeetsDamageIsNotRetried() throws {
+    @Test func mergeThatMeetsDamageKeepsItsNodeFromLeadingButNotFromServing() throws {
         let node = try Node()
         _ = node.shell.put([1], key: "key3")
         node.shell.tick(5, running: Lane.allCases)
@@ -195,8 +277,7 @@ import VikWire
         node.shell.tick(300, running: Lane.allCases)
 
         #expect(node.shell.failure == nil && node.findings == [file])
-        node.shell.tick(running: [])
-        #expect(node.shell.waitingJobs(.background) == 0 && node.shell.core.health.isUnhealthy)
+        #expect(node.shell.core.health.isUnhealthy)
         #expect(node.isServed(Self.intactKey))
         let write = node.shell.put([2], key: "key2")
         node.shell.tick(5, running: Lane.allCases)

@@ -139,4 +139,19 @@ import VikWire
         }
         #expect(isTransferring)
     }
+
+    @Test(arguments: [false, true]) func leaderRemovesItselfOnlyIfAnotherVoterIsHealthy(isOneHealthy: Bool) throws {
+        let node = try Self.leader()
+        for (number, isUnhealthy) in [(2, true), (3, !isOneHealthy)] {
+            let reply = HeartbeatReply(
+                term: node.core.term, round: 0, verified: node.core.lastIndex,
+                health: HealthReport(isUnhealthy: isUnhealthy))
+            node.step(.heartbeatReply(reply), from: number)
+        }
+
+        _ = node.administer(.remove(nodeName: "node1"))
+        node.run(.log)
+
+        #expect(node.core.configuration?.members.count == (isOneHealthy ? 2 : 3))
+    }
 }

@@ -45,6 +45,25 @@ import VikWire
         #expect(node.status.trouble == nil, "\(node.status.trouble ?? "")")
     }
 
+    @Test(arguments: [false, true]) func nodeThatIsShutOutEndsItsWatches(isRemoved: Bool) throws {
+        let node = try ShellHarness(members: 3)
+        node.step(node.firstAppend, from: 2)
+        node.run(.log, .apply)
+        node.tick(61)
+        #expect(!node.status.endsWatches)
+
+        node.handle(.peer(isRemoved ? .unknownToPeer(Self.hello(3)) : .storeRejected(Self.hello(3))))
+        node.tick(1)
+
+        // A new store is rejected for a minute, and then recorded.
+        #expect(node.status.endsWatches == isRemoved)
+        node.tick(12_000)
+        #expect(node.status.endsWatches)
+        node.step(.heartbeat(node.core.term), from: 2)
+        node.tick(1)
+        #expect(!node.status.endsWatches)
+    }
+
     @Test func leaderRejectsAnotherStoreWhileTheRecordedOneIsActive() throws {
         let node = try Self.leader()
         let zombie = Self.hello(2, store: StoreID(high: 2, low: 9))

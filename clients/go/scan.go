@@ -51,6 +51,8 @@ func (r Range) target(o options) (string, error) {
 // stops at the first error of visit, and returns that. It takes the options At and Stale.
 //
 // All pages show the state that the first one saw. It fails with ErrGone if no node's history still has that state.
+// An access token without the right "history" can read it for only ten minutes (-watch-history). For a longer scan,
+// give it that right, or set LatestPages.
 func (c *Client) Scan(ctx context.Context, keys Range, visit func(Entry) error, opts ...Option) error {
 	o, err := collect(opts, "At", "Stale")
 	if err != nil {

@@ -52,7 +52,7 @@ export class Picture {
             role: roleOf(member, this.#view),
             condition: isFollower || isTrouble ? text : null,
             contact: isFollower ? lastContact(member) : null,
-            lag: isFollower ? told(member.lag, whole) : null,
+            lag: isFollower && !member.status?.halted ? told(member.lag, whole) : null,
             disk: may('metrics') ? told(isMeasured(free) ? free : undefined, size) : null,
             address: member.api_address ?? null,
         });

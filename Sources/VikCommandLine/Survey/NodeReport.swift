@@ -66,6 +66,7 @@ package struct NodeReport: Decodable, Sendable {
     package let role: String?
     package let peerSecurity: String?
     package let history: HistoryStatus?
+    package let halted: Bool?
     let diskFull: Bool?
     let stale: Bool?
     private let peers: [Peer]?

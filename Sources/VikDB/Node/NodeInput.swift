@@ -179,7 +179,7 @@ package enum BackgroundOutcome: Equatable, Sendable {
     case done
     /// Files were removed, and none was written.
     case removed
-    /// A merge could not read a table.
+    /// A merge or flush could not read a table.
     case abandoned
     /// A merge is due, but was not started for lack of disk space.
     case postponed

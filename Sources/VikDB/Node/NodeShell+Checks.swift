@@ -95,19 +95,35 @@ extension NodeShell {
     func finishRereading(_ findings: ScrubFindings?) {
         guard phase == .running else { return }
         guard let findings else { return checks.suspects.continueScrub() }
-        var hasNewFinding = false
-        for damage in findings.damage {
-            let isNew = checks.own.note(damage)
-            if isNew { hasNewFinding = true }
-        }
-        checks.suspects.endScrub(hasNewFinding: hasNewFinding, now: now)
+        let known: [FileDamage] = checks.own.record.results.damage
+        for damage in findings.damage { checks.own.note(damage) }
+        let recorded: [FileDamage] = checks.own.record.results.damage
+        let disproved = checks.suspects.endScrub(
+            findings, hasNewFinding: recorded != known, recorded: recorded, now: now)
+        if let disproved { checks.own.withdraw(disproved) }
+        checks.own.save()
+        publishChecks()
+    }
+
+    /// Records damage that needs no scrub to confirm it.
+    func note(_ damage: FileDamage) {
+        guard phase == .running, checks.own.note(damage) else { return }
         checks.own.save()
         publishChecks()
     }
 
     // MARK: The other members
 
-    var ownCheckReport: CheckReport { checks.own.report(at: checkTime, now: now) }
+    /// A halted node does not reach a check's no-op. It says so, or the others would wait for it.
+    var ownCheckReport: CheckReport {
+        var report = checks.own.report(at: checkTime, now: now)
+        let newest: LogIndex = max(checks.summary.index, core.isLeader ? checks.requested : 0)
+        if condition.isHalted, newest > applied {
+            report.results.run = CheckRun(index: newest)
+            report.results.run?.skip(because: "it cannot apply its log")
+        }
+        return report
+    }
 
     func receive(_ report: CheckReport, from member: MemberID, store: StoreID) {
         checks.peers.receive(report, from: member, store: store, now: now)
@@ -121,7 +137,8 @@ extension NodeShell {
         let others = otherMembers.map(\.id)
         checks.peers.keep { others.contains($0) }
         publishChecks()
-        let isRunning = checks.summary.result == .running
+        // A halted node learns of a check only from the others.
+        let isRunning = checks.summary.result == .running || condition.isHalted
         for member in others where openLinks.contains(member) {
             guard checks.peers.beginRequest(to: member, isCheckRunning: isRunning, now: now) else { continue }
             peers.send(.peerRequest(PeerRequest(id: peerRequests.takeID(), .checkReport)), to: member)
@@ -146,7 +163,7 @@ extension NodeShell {
     func publishChecks() {
         let name = identity.member.nodeName
         let own = MemberCopy(name: name, store: identity.member.store, report: ownCheckReport, obstacle: nil)
-        checks.summarize([own] + otherMembers.map(copy), applied: applied, now: now)
+        checks.summarize([own] + otherMembers.map(copy), through: condition.isHalted ? core.commit : applied, now: now)
         let isScheduled = options.checkInterval > .zero
         let delay = checkTime.duration(since: checks.own.record.completedAt) - options.checkInterval
         let published = CheckStatus(

@@ -42,7 +42,7 @@ extension NodeShell {
             }
         }
         guard !labelLookups.isEmpty else { return }
-        if isPaused { labelLookups.endReplay(at: applied) }
+        if condition.cannotApply { labelLookups.endReplay(at: applied) }
         let (due, stalled) = labelLookups.advance(applied: applied, now: now, patience: options.labelLookupTimeout)
         for (member, request) in stalled { use(LabelReply(id: request.id, label: nil), for: member) }
         for (member, request) in due {

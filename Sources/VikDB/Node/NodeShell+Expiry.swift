@@ -76,7 +76,7 @@ extension NodeShell {
 
     func finish(_ scan: DeadlineScan?, in term: Term) {
         guard let scan else {
-            health.noteFailedDuty(at: now)
+            condition.noteFailedDuty()
             return expiry.time.failScan(in: term)
         }
         guard expiry.finish(scan, in: term, now: now) else { return }

@@ -6,8 +6,8 @@ import VikWire
 extension NodeShell {
     /// Called once per tick.
     func checkHealth() {
-        // A pause is reported on its own.
-        let committed = isPaused ? applied : max(core.commit, catchingUp.confirmed ?? 0)
+        // A failed read is reported on its own.
+        let committed = condition.cannotApply ? applied : max(core.commit, catchingUp.confirmed ?? 0)
         // A full disk also stalls the engine, and is reported on its own.
         let turns = health.tick(
             lanes.monitor, groupAge: core.ageOfPendingWrite ?? .zero,
@@ -17,9 +17,9 @@ extension NodeShell {
         health.observe(hasLeader: core.leader != nil, now: now)
         // Followers flush at about the same time, so a slow flush must not make them all decline a transfer.
         let lag = max(applier.stage.lag, health.log.delay)
-        core.isBehind = lag >= options.successorLag || health.lanes.isStalled || isUnfitToLead
+        core.isBehind = lag >= options.successorLag || health.lanes.isStalled || !condition.mayLead
         let longestDelay = max(lag, health.lanes.delay)
-        core.health.isUnhealthy = longestDelay >= options.successorLag || health.wasRecentlyStalled || isUnfitToLead
+        core.health.isUnhealthy = longestDelay >= options.successorLag || health.wasRecentlyStalled || !condition.mayLead
         events.logStall(turns.log, delay: health.log.delay)
         events.laneStall(turns.lanes, health.slowestLane, delay: health.lanes.delay)
         events.applyStall(turns.apply, delay: health.apply.delay, applied: applied, committed: committed)
@@ -31,7 +31,7 @@ extension NodeShell {
         handover.observe(core, isDiskFull: disk.isFull, isEngineBottleneck: isBottleneck)
         guard core.isLeader, !core.isTransferringLeadership else { return }
         // The engine of a full disk stalls although nothing hangs.
-        let isStalled = isUnfitToLead || (disk.isFull ? health.isDiskStalled : health.isStalled)
+        let isStalled = !condition.mayLead || (disk.isFull ? health.isDiskStalled : health.isStalled)
         guard let weakness = handover.reasonForAttempt(isStalled: isStalled, at: now) else { return }
         let peers = core.progressOfPeers
         guard let best = peers.map(fitness).max(), best > weakness.fitness else { return }
@@ -42,13 +42,12 @@ extension NodeShell {
         }
     }
 
-    /// Whether damage keeps this node from applying entries, merging, expiring keys or sending snapshots.
-    private var isUnfitToLead: Bool {
-        isPaused || cannotMerge || health.hasFailedDuty(within: options.stallCalmTime, at: now)
+    /// Whether any voter but `member` is known to apply entries, so that writes can go on without it.
+    func hasWorkingVoter(besides member: MemberID) -> Bool {
+        if member != core.id, condition.mayLead { return true }
+        // A peer counts as healthy until its first report, which also says whether its disk is full.
+        return core.progressOfPeers.contains { $0.member != member && $0.isDiskFull != nil && fitness(of: $0) > .stalled }
     }
-
-    /// Whether a merge has met damage that no check has disproved since.
-    var cannotMerge: Bool { background.hasAbandonedMerge && !checks.own.record.results.damage.isEmpty }
 
     private func fitness(of peer: RaftCore.PeerProgress) -> Fitness {
         guard isResponsiveVoter(peer), !peer.health.isUnhealthy, !peer.isInstalling else { return .stalled }

@@ -80,6 +80,7 @@ extension NodeShell {
         relocate()
         // A move may have been committed since the last tick.
         updatePeers()
+        if case .remove(let member) = change { try requireWorkingVoter(besides: member) }
         do throws(MembershipRejection) {
             let (index, term) = try core.propose(change)
             events.changesMembers(change, at: index)
@@ -91,6 +92,15 @@ extension NodeShell {
             case .impossible(let why): throw .impossible(why)
             }
         }
+    }
+
+    /// Damaged voters make a majority, but cannot serve. The core rejects the removal of the only voter.
+    private func requireWorkingVoter(besides member: MemberID) throws(AdminRejection) {
+        guard let voters = core.configuration?.voters, voters.count > 1, voters.contains(where: { $0.id == member }),
+            !hasWorkingVoter(besides: member)
+        else { return }
+        throw .busy(
+            "no other voter is known to be healthy, so writes could stop; run vikdb status, and repair those first")
     }
 
     private func transferLeadership(to nodeName: String?, of current: Configuration) throws(AdminRejection) {

@@ -12,8 +12,8 @@ extension NodeShell {
                 .stopping
             } else if !standing.mayServeReads {
                 standing.isRemoved ? .removed : .notReady("the node has not joined the cluster yet")
-            } else if let damageNotice, !request.isServedWhileDamaged(freshness, applied: applied) {
-                .notReady(damageNotice)
+            } else if condition.cannotApply, !request.isServedWhileDamaged(freshness, applied: applied) {
+                condition.rejection(applied: applied)
             } else {
                 nil
             }

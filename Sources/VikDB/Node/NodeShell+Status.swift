@@ -38,6 +38,7 @@ extension NodeShell {
         let members = memberStatuses
         let trouble = trouble
         let isOnRecord: Bool = isOnRecord
+        let endsWatches: Bool = endsWatches
         let tokenMode: TokenMode =
             lanes.engine.stateMachine.tokens.version > 0 ? lanes.engine.stateMachine.tokens.policy.mode : .off
         status.board.update { status in
@@ -61,7 +62,8 @@ extension NodeShell {
             status.electionStall = electionStall
             status.trouble = trouble
             status.isOnRecord = isOnRecord
-            status.isHaltedByDamage = isPaused || (cannotMerge && lanes.engine.isStalled)
+            status.isHalted = condition.isHalted
+            status.endsWatches = endsWatches
             status.failure = failure.map { "\($0)" }
         }
         status.metrics.note(engine)
@@ -86,6 +88,12 @@ extension NodeShell {
     private var isOnRecord: Bool {
         guard let committed = core.committedConfiguration, committed.index <= applied else { return false }
         return committed.configuration.member(core.id)?.store == core.store
+    }
+
+    /// Whether this node will deliver no further change, unless somebody acts.
+    private var endsWatches: Bool {
+        failure != nil || condition.endsWatches || standing.isRemoved || ownMove != nil
+            || discovery.isShutOut(core, now: now)
     }
 
     private var diskStall: String? {
@@ -114,7 +122,7 @@ extension NodeShell {
     /// Why this node cannot serve as a full member; nil if it can.
     private var trouble: String? {
         if let failure { return "\(failure)" }
-        if let damageNotice { return damageNotice }
+        if let complaint = condition.complaint(applied: applied) { return complaint }
         if core.isRemoved {
             return "this node was removed from the cluster: stop it, or re-add it to make it a member again"
         }

@@ -101,6 +101,7 @@ extension NodeShell {
 
     func backgroundEnded(_ outcome: BackgroundOutcome) {
         background.ended(outcome, options: options, now: now)
+        followMerges(hasFailed: outcome == .abandoned)
         switch outcome {
         case .removed, .abandoned: break
         case .done:
@@ -118,6 +119,8 @@ extension NodeShell {
     func finishInstalling(_ offer: SnapshotOffer, _ configuration: IndexedConfiguration) {
         core.installed(through: offer.index, term: offer.indexTerm, configuration)
         applier.stage.jump(to: offer.index)
+        condition.noteAppliedEntry()
+        followMerges(hasFailed: false)
         upkeep.begin(after: offer.index)
         // There is no way to tell which of this node's proposals the snapshot includes.
         writes.abandonProposed(through: applied, .leadershipLost, &replies)

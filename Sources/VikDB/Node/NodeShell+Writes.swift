@@ -8,8 +8,6 @@ import VikWire
 extension NodeShell {
     /// For a write that has waited too long at the ``RevocationBarrier``.
     private static let heldByRevocation: Rejection = .notReady("earlier entries are not applied yet")
-    private static let mergesAbandoned: Rejection = .notReady(
-        "it cannot merge its tables, because one is damaged; see \"Damaged stores\" in \(StoreTexts.guide)")
 
     // MARK: Admission
 
@@ -20,7 +18,7 @@ extension NodeShell {
     func admitWrite(_ proposal: Proposal, _ caller: Caller<WriteOutcome>) {
         let write = ClientWrite(proposal: proposal, caller: caller, cost: cost(of: proposal), tick: now)
         // A forwarded write needs no room in this node's log or engine.
-        let isForwarded = phase == .running && applier.stage.damage == nil && leader(for: proposal) != nil
+        let isForwarded = phase == .running && !condition.cannotApply && leader(for: proposal) != nil
         if !isForwarded, let rejection = rejectionOfWrite(proposal, write.cost.class) {
             return reject(write, rejection)
         }
@@ -44,14 +42,13 @@ extension NodeShell {
     func reject(_ write: ClientWrite, _ rejection: Rejection) {
         if write.cost.isRenewal { expiry.time.interrupt() }
         if write.cost.extendsLifetimes, rejection == Self.heldByRevocation { expiry.time.awaitRetry() }
-        let isForGood: Bool = rejection == .engineBehind && cannotMerge
-        replies.append(.notApplied(isForGood ? Self.mergesAbandoned : rejection), to: write.caller)
+        replies.append(.notApplied(condition.explain(rejection, applied: applied)), to: write.caller)
     }
 
     /// Why the node accepts no such write, however short its queue is.
     func rejectionOfWrite(_ proposal: Proposal, _ class: WriteCost.Class) -> Rejection? {
         if phase != .running { return .stopping }
-        if let damageNotice { return .notReady(damageNotice) }
+        if let rejection = condition.rejection(applied: applied) { return rejection }
         let standing = standing
         if standing.isRemoved { return .removed }
         if !core.isLeader, let leader = leaderHello, !awaitsLeader(proposal) {
@@ -106,8 +103,8 @@ extension NodeShell {
     func tickAdmission() {
         updatePace()
         disk.followersReservePercent = core.reservePercentOfMajority
-        // Waiting cannot help a node that will never merge.
-        core.health.pace = cannotMerge ? nil : admission.pace.report(applyLag: applier.stage.lag)
+        // Slower writes cannot help a node that does not merge.
+        core.health.pace = condition.cannotMerge ? nil : admission.pace.report(applyLag: applier.stage.lag)
         admission.tick(paceLimit: paceLimit, now: now)
         admission.follow(expiryStatus)
         guard !admission.isEmpty else { return }
@@ -224,26 +221,10 @@ extension NodeShell {
     func applyCommitted() {
         if core.isLeader { applier.stages.noteCommitted(through: core.commit) }
         if applier.renewals.hasWork { replyToRenewalsEarly() }
-        guard !installation.isReplacing else { return }
+        guard !installation.isReplacing, condition.mayApply else { return }
         guard let run = applier.begin(&core, &writes, clock: clock) else { return }
         finishApplying(run, duration: .zero)
         serveReads()
-    }
-
-    /// The node goes on voting and storing the log, so that damage to a key stops no majority (invariant 33).
-    func pauseApplying(because error: StorageError) {
-        applier.stage.pause(because: error)
-        suspect(error)
-        events.cannotApply(damageNotice ?? "")
-        abandonEverything(because: .notReady(damageNotice ?? ""))
-    }
-
-    /// Nil unless applying is paused.
-    var damageNotice: String? {
-        applier.stage.damage.map {
-            "it cannot apply its log (\($0)), so it serves only stale reads, which lack every write after version "
-                + "\(applied); see \"Damaged stores\" in \(StoreTexts.guide)"
-        }
     }
 
     /// Replies to committed renewals whose results are certain, although they are not applied yet (invariant 53).
@@ -255,6 +236,7 @@ extension NodeShell {
 
     func finishApplying(_ run: AppliedRun, duration: TimeAmount) {
         let first = applied + 1
+        condition.noteAppliedEntry()
         expiry.noteApplied(first...run.through)
         history.raiseRecentIndex(to: run.recentIndex)
         applier.finish(run, &core, &writes, &status.metrics, &replies)

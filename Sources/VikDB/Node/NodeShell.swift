@@ -73,6 +73,7 @@ package final class NodeShell {
     var upkeep: LogUpkeep
     var background = BackgroundWork()
     var health: HealthMonitor
+    package internal(set) var condition: NodeCondition
     var handover: HandoverPolicy
     var checks: CopyChecks
 
@@ -135,6 +136,7 @@ package final class NodeShell {
         disk = DiskSpace(options)
         upkeep = LogUpkeep(opened)
         health = HealthMonitor(options)
+        condition = NodeCondition(options)
         handover = HandoverPolicy(options)
         let checkEvents = CheckEvents(logger)
         let ownChecks = OwnChecks(
@@ -162,8 +164,6 @@ package final class NodeShell {
     package var applied: LogIndex { applier.stage.applied }
     package var checkSummary: CheckSummary { checks.summary }
     package var isClosed: Bool { phase == .closed }
-    /// Whether applying has met damage.
-    package var isPaused: Bool { applier.stage.damage != nil }
     /// Whether flushes or merges are so far behind that even small writes wait for them.
     package var isPaceVeryLow: Bool { admission.pace.isVeryLow(options) }
     package var isInBackground: Bool { background.isBusy }
@@ -268,7 +268,7 @@ package final class NodeShell {
         case .snapshotConnected(let member): outgoing.connection(to: member, isOpen: true)
         case .snapshotDisconnected(let member): outgoing.connection(to: member, isOpen: false)
         case .unknownToPeer(let hello): discovery.noteUnknown(to: hello)
-        case .storeRejected(let hello): discovery.noteStoreRejected(by: hello)
+        case .storeRejected(let hello): discovery.noteStoreRejected(by: hello, now: now)
         case .foundSuccessor(let cause): retire(because: cause)
         case .forwardedWritesEnded(let member, let replies): reply(replies, toForwardedBy: member)
         case .forwardedChangesEnded(let member, let replies): reply(replies, toForwardedBy: member)
@@ -291,10 +291,10 @@ package final class NodeShell {
             core.logHasRoom()
             diskChanged()
         case .applied(let run): finishApplying(run, duration: clock() - applier.runStart)
-        case .applyFailed(let error): pauseApplying(because: error)
+        case .applyFailed(let error): applyingFailed(with: error)
         case .entriesPrefetched(let cause): applier.prefetch.finish(cause)
         case .writePrefetched(let ticket, let work):
-            if work.isUnreadable { health.noteFailedDuty(at: now) }
+            if work.isUnreadable { condition.noteFailedDuty() }
             admission.finishPrefetch(ticket, work)
         case .deadlines(let scan, let term): finish(scan, in: term)
         case .renewalsPredicted(let predictions): applier.renewals.finishJob(predictions)
@@ -308,7 +308,7 @@ package final class NodeShell {
             if entries.isEmpty { core.discard(through: lanes.log.base.index) }
             core.fetched(entries, for: member)
         case .snapshotProgress(let member, let transfer, let progress):
-            if case .unreadable = progress { health.noteFailedDuty(at: now) }
+            if case .unreadable = progress { condition.noteFailedDuty() }
             outgoing.progressed(for: member, transfer, progress, core: &core, now: now)
         case .snapshotInstallation(let progress):
             if let installed = installation.progressed(progress, core: &core, now: now) {
@@ -384,7 +384,9 @@ package final class NodeShell {
         now += .tick
         discovery.tick(&core, now: now)
         core.tick()
-        applier.stage.tick(applicable: core.applicable, at: now)
+        followCondition()
+        // A failed read is reported on its own, and not as lag.
+        applier.stage.tick(applicable: condition.cannotApply ? applied : core.applicable, at: now)
         checkHealth()
         expiry.tick()
         var pressure = lanes.engine.pressure

@@ -188,8 +188,10 @@ package struct NodeStatus: Sendable, Equatable {
     /// Why the node cannot serve, if so: it waits for founders, has lost its disk, or has failed.
     package var trouble: String?
     package var peerSecurity = PeerSecurity.none
-    /// Whether a damaged table keeps the node from applying further entries.
-    package var isHaltedByDamage: Bool = false
+    /// Whether a table that cannot be read keeps the node from applying further entries.
+    package var isHalted: Bool = false
+    /// Whether watchers must go to another node, because this one will deliver no further change.
+    package var endsWatches: Bool = false
     /// Whether the node has applied a configuration that records its store.
     package var isOnRecord: Bool = false
     /// `-accept-plain-peers`

@@ -26,6 +26,8 @@ package struct CheckResults: Equatable, Sendable {
     }
 
     package mutating func clearDamage() { damage = [] }
+
+    package mutating func remove(_ found: FileDamage) { damage.removeAll { $0 == found } }
 }
 
 /// The progress of one check on one node.

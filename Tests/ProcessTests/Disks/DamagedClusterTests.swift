@@ -69,12 +69,43 @@ extension ProcessTests {
                 try Finished(["put", "later", "value"], at: cluster.nodes).exit == .code(0) ? () : nil
             }
             #expect(try Finished(["get", "key13"], at: cluster.nodes).output.hasPrefix("value of key13"))
+            let verify = try Finished(["verify"], at: cluster.nodes)
+            #expect(verify.exit == .code(1) && verify.output.ranges(of: "damaged:").count == 2, "\(verify.errors)")
+            #expect(verify.output.contains("intact"), "\(verify.output)")
+            try poll(for: "both nodes to be shown as halted") {
+                try Finished(["status"], at: cluster.nodes).output.ranges(of: "halted").count == 2 ? () : nil
+            }
+            let removal = try Finished(["remove", "node3", "-timeout", "2s"], at: cluster.nodes)
+            #expect(removal.exit != .code(0) && cluster.nodes[2].status()?.members?.count == 3, "\(removal.errors)")
             for node in cluster.nodes.prefix(2) {
                 #expect(try node.client().request("GET", "/readyz").status == 503)
                 #expect(try node.client().request("GET", "/raw/key14?consistency=stale").status == 200)
                 node.signal(SIGTERM)
                 #expect(try node.waitForExit() == .code(0))
             }
+        }
+
+        @Test func writesResumeOnceAllNodesCanReadTheirTablesAgain() throws {
+            let calls = try FailingCalls()
+            let flags = ["-memtable-max-size", "80KiB", "-block-cache-size", "0"]
+            let cluster = ClusterProcess(flags: flags, prefix: calls.prefix)
+            defer { extendLifetime(cluster) }
+            try cluster.start()
+            for key in Self.keys { try cluster.putAtLeader("/raw/" + key, body: Self.value(of: key)) }
+            for node in cluster.nodes {
+                try poll(for: "a table") { try node.metric("vikdb_flushes_total") > 0 ? () : nil }
+                calls.begin("pread@.sst=EIO", at: node)
+            }
+
+            try poll(for: "every node to halt") {
+                _ = try Finished(["put", "key13", "new", "-if-version", "1", "-timeout", "1s"], at: cluster.nodes)
+                return cluster.nodes.allSatisfy { $0.log.contains("cannot apply its log") } ? () : nil
+            }
+            for node in cluster.nodes { calls.end(at: node) }
+
+            try cluster.putAtLeader("/raw/later", body: "value")
+            for node in cluster.nodes { try node.waitUntilReady() }
+            #expect(try Finished(["verify"], at: cluster.nodes).exit == .code(0))
         }
 
         @Test func watchOfADamagedLogMovesOnAndSkipsNothing() throws {

@@ -86,6 +86,7 @@ static int failure(const char *call, int descriptor) {
 
 WRAP(ssize_t, write, (int descriptor, const void *bytes, size_t count), (descriptor, bytes, count))
 WRAP(ssize_t, pwrite, (int descriptor, const void *bytes, size_t count, off_t place), (descriptor, bytes, count, place))
+WRAP(ssize_t, pread, (int descriptor, void *bytes, size_t count, off_t place), (descriptor, bytes, count, place))
 WRAP(int, fdatasync, (int descriptor), (descriptor))
 WRAP(int, fsync, (int descriptor), (descriptor))
 
@@ -127,5 +128,6 @@ int flock(int descriptor, int operation) {
 
 /* Aliases for programs built with large file support. */
 ssize_t pwrite64(int, const void *, size_t, off64_t) __attribute__((alias("pwrite")));
+ssize_t pread64(int, void *, size_t, off64_t) __attribute__((alias("pread")));
 int posix_fallocate64(int, off64_t, off64_t) __attribute__((alias("posix_fallocate")));
 int fcntl64(int, int, ...) __attribute__((alias("fcntl")));

@@ -84,6 +84,8 @@ import VikWire
                 try tokens.status("GET", "/kv/range?prefix=a/&pages=\(current - 1)", as: reader) == 410 ? () : nil
             }
             #expect(try routes(serving: old, to: reader, tokens) == none)
+            let gone = try tokens.send("GET", "/kv/range?prefix=a/&pages=\(old)", as: reader).text
+            #expect(gone.contains("give the token that right") && gone.contains("with pages=latest"), "\(gone)")
             #expect(try tokens.status("GET", "/kv/range?prefix=a/&pages=\(current)", as: reader) == 200)
             #expect(try tokens.status("GET", "/kv/watch?prefix=a/&wait=1&since=\(current)", as: reader) == 200)
             #expect(try routes(serving: current - 1, to: reader, tokens) == [false, false, false, true])

@@ -205,6 +205,25 @@ import VikWire
         }
     }
 
+    @Test func renewalOfManyLeasesPassesLargeBodies() throws {
+        try EmbeddedGateway.run { gateway in
+            let flood = try (0..<8).map { _ in try gateway.client() }
+            let holder = try gateway.client()
+            let value = String(repeating: "v", count: 150_000)
+            let ids = #"{"ids":\#(Array(10_000_000_000_000..<10_000_000_001_000))}"#
+            gateway.service.dictated = .notApplied(.diskFull)
+            for client in flood {
+                client.send("PUT /raw/key HTTP/1.1\r\nHost:x\r\nContent-Length: \(value.count)\r\n\r\n" + value)
+            }
+
+            holder.send("POST /lease/renew HTTP/1.1\r\nHost:x\r\nContent-Length: \(ids.count)\r\n\r\n" + ids)
+
+            // What has not reached the node by now gets another response.
+            gateway.service.dictated = nil
+            #expect(holder.response()?.status == 507 && flood.last?.response()?.status == 200)
+        }
+    }
+
     /// Fifty pipelined requests are served one at a time, and other clients get their turns in between.
     @Test func pipelinedRequestsDoNotStarveOtherClients() throws {
         try EmbeddedGateway.run { gateway in

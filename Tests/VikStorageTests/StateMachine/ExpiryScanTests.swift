@@ -131,4 +131,22 @@ import VikWire
         try store.apply(Proposal(CleanupEntry.everything))
         #expect(try store.records == 1_000)
     }
+
+    @Test func keysArePostponedForLeasesOnlyEverySecondTime() throws {
+        let store = try Store()
+        try store.put(0..<10, .limited(.seconds(1)))
+        try store.apply(Proposal(LeaseCommand.grant(ttl: .seconds(2))))
+        func scan(from start: DeadlineScan.Start) throws -> DeadlineScan {
+            try DeadlineScan(store.engine.view(), from: start, after: .seconds(3), in: 1, limit: 100)
+        }
+
+        var first = try scan(from: .init())
+        try #require(first.mayPostponeKeys)
+        first.postponeKeys()
+        let second = try scan(from: first.start)
+
+        #expect(first.due == [Deadline(2_000, .lease(2))])
+        #expect(second.due.count == 11 && !second.mayPostponeKeys)
+        #expect(try scan(from: second.start).mayPostponeKeys)
+    }
 }

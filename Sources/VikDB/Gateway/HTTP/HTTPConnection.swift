@@ -437,7 +437,9 @@ final class HTTPConnection: ChannelDuplexHandler {
         guard let slot else { return close() }
         current.timer?.start = MonotonicClock.now
         let bytes: Int = current.body?.readableBytes ?? 0
-        guard bytes >= TurnScheduler.largeBodyBytes, !loop.turns.admitsBody(bytes: bytes) else { return serve() }
+        guard bytes >= TurnScheduler.largeBodyBytes, current.request?.endpoint.traits.contains(.renewsLeases) != true,
+            !loop.turns.admitsBody(bytes: bytes)
+        else { return serve() }
         current.awaitsParsing = true
         loop.turns.awaitTurn(forBody: bytes, of: loop.source(of: slot)) { [self] in
             // It may have been answered or closed meanwhile.

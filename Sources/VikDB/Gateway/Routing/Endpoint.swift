@@ -49,6 +49,8 @@ final class Endpoint: Sendable {
         static let concernsTokens = Traits(rawValue: 1 << 8)
         /// An admin's request that a token with the right `backup` may send too.
         static let isForBackups = Traits(rawValue: 1 << 9)
+        /// The body never waits for its turn to be parsed, because a late renewal costs its leases.
+        static let renewsLeases = Traits(rawValue: 1 << 10)
     }
 
     /// How `If-Match` and `If-None-Match` are handled.

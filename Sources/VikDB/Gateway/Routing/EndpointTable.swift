@@ -87,8 +87,8 @@ enum EndpointTable {
         Endpoint("/lease", reading, .token, .read, .takesConsistency) { _, query, _ throws(HTTPFailure) in
             try LeaseListHandler(query: query)
         },
-        Endpoint("/lease/renew", [.post], .token, .write, .isNeverRedirected, body: leaseBody) { _, _, _ in
-            LeaseHandler(.renew)
+        Endpoint("/lease/renew", [.post], .token, .write, [.isNeverRedirected, .renewsLeases], body: leaseBody) {
+            _, _, _ in LeaseHandler(.renew)
         },
         Endpoint("/lease/:id", reading, .token, .read, .takesConsistency) { name, query, _ throws(HTTPFailure) in
             LeaseStateHandler(lease: try RequestTarget.lease(name), parameters: try ReadParameters(query))

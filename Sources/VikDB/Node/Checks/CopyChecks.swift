@@ -36,9 +36,9 @@ struct CopyChecks {
 
     /// Derives the summary again.
     ///
-    /// - Parameter applied: this node's last applied entry.
-    mutating func summarize(_ members: [MemberCopy], applied: LogIndex, now: NodeInstant) {
-        let index = CheckSummary.newestIndex(among: members, through: applied)
+    /// - Parameter last: the last entry that may be the check's.
+    mutating func summarize(_ members: [MemberCopy], through last: LogIndex, now: NodeInstant) {
+        let index = CheckSummary.newestIndex(among: members, through: last)
         if index != summary.index { summarySince = now }
         let earlier = summary.difference
         summary = CheckSummary(

@@ -103,6 +103,14 @@ struct OwnChecks {
         return isNew
     }
 
+    /// The file could be read after all.
+    mutating func withdraw(_ damage: FileDamage) {
+        guard record.results.damage.contains(damage) else { return }
+        foundSinceBeginning.remove(damage)
+        record.results.remove(damage)
+        if record.results.damage.isEmpty { events.damageIsGone() }
+    }
+
     /// - Returns: whether the check has ended.
     mutating func finish(_ step: CheckStep, at time: UnixTime) -> Bool {
         stepStart = nil

@@ -5,7 +5,6 @@ import VikWire
 /// Starts the jobs of the background lane, one at a time: flushes, merges and the removal of files.
 struct BackgroundWork {
     private(set) var isBusy = false
-    private(set) var hasAbandonedMerge: Bool = false
     /// The tick at which the engine may retry a job that lacked disk space.
     private var retryAt: NodeInstant = .start
     /// The tick at which tombstones may again cause the early flush of a memtable.
@@ -35,8 +34,7 @@ struct BackgroundWork {
                 return .job(.backgroundDone(job.writesFiles ? .done : .removed))
             } catch .full(let path) {
                 return .job(.backgroundDone(.rejected(path: path)))
-            } catch  where lanes.engine.isOfLiveTable(error) {
-                lanes.post(.job(.readFailed(error)))
+            } catch  where error == lanes.engine.mergeFailure?.error {
                 return .job(.backgroundDone(.abandoned))
             }
         }
@@ -45,8 +43,7 @@ struct BackgroundWork {
     mutating func ended(_ outcome: BackgroundOutcome, options: NodeOptions, now: NodeInstant) {
         isBusy = false
         switch outcome {
-        case .done, .removed: break
-        case .abandoned: hasAbandonedMerge = true
+        case .done, .removed, .abandoned: break
         case .postponed, .rejected: retryAt = now + options.housekeepingInterval
         }
     }

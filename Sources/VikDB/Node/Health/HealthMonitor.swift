@@ -19,7 +19,6 @@ struct HealthMonitor {
     /// The time without progress, indexed by the raw value of the lane.
     private(set) var idleTime = [NodeDuration](repeating: .zero, count: Lane.allCases.count)
     private var applyLag = ApplyLag()
-    private var failedDutyAt: NodeInstant?
     private var writeStallTime: NodeDuration = .zero
 
     init(_ options: NodeOptions) {
@@ -38,13 +37,6 @@ struct HealthMonitor {
 
     /// A disk that stalls again and again does not look healthy in between.
     var wasRecentlyStalled: Bool { log.isInEpisode || lanes.isInEpisode || apply.isInEpisode }
-
-    /// A read has failed that only a leader needs.
-    mutating func noteFailedDuty(at now: NodeInstant) { failedDutyAt = now }
-
-    func hasFailedDuty(within time: NodeDuration, at now: NodeInstant) -> Bool {
-        failedDutyAt.map { now - $0 < time } ?? false
-    }
 
     /// Measures how long entries have been pending without a commit. Call once per tick.
     mutating func observe(committed: LogIndex, hasPendingEntries: Bool, now: NodeInstant) {

@@ -197,13 +197,21 @@ struct ClusterDiscovery {
     }
 
     /// A member of this cluster says that another store is on record for this node.
-    mutating func noteStoreRejected(by hello: Hello) {
-        let isFirstTime = rejections.noteRejected(by: hello.nodeName)
+    mutating func noteStoreRejected(by hello: Hello, now: NodeInstant) {
+        let isFirstTime = rejections.noteRejected(by: hello.nodeName, now: now)
         if isFirstTime { events.isRejected(storeRejection(by: hello.nodeName)) }
     }
 
     /// Earlier rejections no longer apply, since a leader has accepted this node.
     mutating func noteNewLeader() { rejections = PeerRejections() }
+
+    /// Whether the members have removed this node without its knowledge, or have given its place to another store.
+    func isShutOut(_ core: borrowing RaftCore, now: NodeInstant) -> Bool {
+        guard core.leader == nil else { return false }
+        // They reject a new store only until the one on record has been silent for this timeout.
+        let isReplaced: Bool = rejections.rejectedAt.map { now - $0 >= 2 * options.raft.usedStoreTimeout } ?? false
+        return rejections.isUnknown || isReplaced
+    }
 
     // MARK: For the operator
 

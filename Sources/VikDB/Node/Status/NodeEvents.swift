@@ -53,8 +53,15 @@ final class NodeEvents {
         logger.notice("recording names and addresses of members", metadata: ["members": "\(list)"])
     }
 
-    func cannotApply(_ notice: String) {
+    func cannotRead(_ notice: String) {
         logger.error("this node keeps its vote, but \(notice)")
+    }
+
+    func recovered(_ work: NodeCondition.Work) {
+        switch work {
+        case .applying: logger.notice("this node applies its log again")
+        case .merging: logger.notice("this node merges its tables again")
+        }
     }
 
     func recordsNewAddresses() {

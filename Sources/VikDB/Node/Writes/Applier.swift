@@ -172,8 +172,6 @@ struct ApplyStage {
     /// The last entry that the engine has applied.
     private(set) var applied: LogIndex
     private(set) var isRunning = false
-    /// Why the next entry cannot be applied. Only a snapshot or a restart ends that (invariant 33).
-    private(set) var damage: StorageError?
     /// The index being timed, and the tick at which it was sampled. Once it is applied, a new sample is taken.
     private var timed: (index: LogIndex, since: NodeInstant) = (0, .start)
     /// How long the previous sample took to be applied.
@@ -186,7 +184,7 @@ struct ApplyStage {
     }
 
     mutating func tick(applicable: LogIndex, at now: NodeInstant) {
-        let isDone = applied >= applicable || damage != nil
+        let isDone = applied >= applicable
         if isDone || applied >= timed.index {
             lastWait = isDone ? .zero : now - timed.since
             timed = (applicable, now)
@@ -196,7 +194,7 @@ struct ApplyStage {
 
     /// The next run, if one may begin. It ends with ``end(_:)``.
     mutating func begin(applicable: LogIndex, maxEntries: Int) -> ClosedRange<LogIndex>? {
-        guard !isRunning, applied < applicable, damage == nil else { return nil }
+        guard !isRunning, applied < applicable else { return nil }
         isRunning = true
         let first = applied + 1
         let last = min(applicable, applied + maxEntries)
@@ -208,15 +206,14 @@ struct ApplyStage {
         applied = run.through
     }
 
-    mutating func pause(because error: StorageError) {
+    /// The run has applied nothing.
+    mutating func abandonRun() {
         isRunning = false
-        damage = error
     }
 
     /// A snapshot has replaced the engine's state.
     mutating func jump(to index: LogIndex) {
         applied = index
-        damage = nil
     }
 }
 

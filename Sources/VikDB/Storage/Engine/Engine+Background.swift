@@ -5,8 +5,8 @@ import VikWire
 /// One piece of work for the background lane: a flush, a slice of a merge, or something small. The caller runs one at a
 /// time, and takes the next one when it is done.
 ///
-/// After ``StorageError/full(path:)`` the engine remains usable and the job can be retried. After any other error,
-/// especially a failed sync, the node must stop (invariant 23).
+/// After ``StorageError/full(path:)``, or the error of ``Engine/mergeFailure``, the engine remains usable. After any
+/// other error, especially a failed sync, the node must stop (invariant 23).
 package struct BackgroundJob: Sendable {
     enum Kind {
         case flush
@@ -17,6 +17,7 @@ package struct BackgroundJob: Sendable {
         case mergeHistory
         case removeFiles
         case probe
+        case retry
     }
 
     fileprivate let engine: Engine
@@ -26,7 +27,7 @@ package struct BackgroundJob: Sendable {
     package var writesFiles: Bool {
         switch kind {
         case .flush, .merge, .probe: true
-        case .beginSweep, .sealTombstones, .trimHistory, .mergeHistory, .removeFiles: false
+        case .beginSweep, .sealTombstones, .trimHistory, .mergeHistory, .removeFiles, .retry: false
         }
     }
 
@@ -50,6 +51,18 @@ package struct BackgroundJob: Sendable {
     }
 }
 
+/// A read that has kept a merge or flush from finishing.
+package struct MergeFailure: Equatable, Sendable {
+    package let error: StorageError
+    /// How much that attempt had read.
+    package let wastedBytes: UInt64
+
+    package init(error: StorageError, wastedBytes: UInt64) {
+        self.error = error
+        self.wastedBytes = wastedBytes
+    }
+}
+
 extension Engine {
     /// Returns the next job, or nil if there is none. Dropping history comes first, then flushes, pruning history,
     /// merges and file removal.
@@ -63,12 +76,14 @@ extension Engine {
         published.withLock { published in
             let kind: BackgroundJob.Kind
             let overdue = overdueHistoryWork(&published)
-            if overdue == .trim {
+            if exchange(&published.isRetryRequested, with: false) {
+                kind = .retry
+            } else if overdue == .trim {
                 kind = .trimHistory
             } else if let cause = published.requestedSweep, mayBeginSweep(cause, published, isDiskFull: probesDisk) {
                 published.requestedSweep = nil
                 kind = .beginSweep(cause)
-            } else if !published.state.sealed.isEmpty {
+            } else if !published.state.sealed.isEmpty, !published.maintenance.holdsFlushes {
                 kind = .flush
             } else if reclaims, isWorthFlushing(published.state.active) {
                 kind = .sealTombstones
@@ -143,7 +158,7 @@ extension Engine {
         case .beginSweep(let cause):
             try beginSweep(cause)
             return true
-        case .flush, .merge, .trimHistory, .mergeHistory, .removeFiles, .probe: break
+        case .flush, .merge, .trimHistory, .mergeHistory, .removeFiles, .probe, .retry: break
         }
         return try maintenance.withLock { maintenance throws(StorageError) in
             // Publish even after an error: a failed merge is no longer in progress.
@@ -181,6 +196,7 @@ extension Engine {
         case .mergeHistory:
             if let damage = try maintenance.runHistoryMergeSlice() { published.withLock { $0.history.note(damage) } }
         case .probe: try storage.probe()
+        case .retry: maintenance.retry()
         case .beginSweep, .sealTombstones, .removeFiles: break
         }
         return true
@@ -239,10 +255,12 @@ extension Engine {
         withExtendedLifetime(previous) {}
     }
 
-    /// Whether the error is one of reading a table of the current state. The node can outlive that (invariant 33).
-    package func isOfLiveTable(_ error: StorageError) -> Bool {
-        published.withLock { $0.state.version }.table(causing: error, in: storage) != nil
-    }
+    /// The latest failed read, for as long as any merge or flush waits for ``retryMerges()``. The others go on
+    /// (invariant 33). Safe on any thread.
+    package var mergeFailure: MergeFailure? { published.withLock { $0.maintenance.readFailure } }
+
+    /// Has the next jobs read again what merges and flushes could not. Safe on any thread.
+    package func retryMerges() { published.withLock { $0.isRetryRequested = true } }
 
     /// Allows the effects of entries up to `index` to be dropped, because the log no longer has them. Thread-safe.
     package func forgetEffects(through index: LogIndex) {

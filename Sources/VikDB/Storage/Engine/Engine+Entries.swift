@@ -18,7 +18,10 @@ extension Engine {
             return nil
         case .command: return try writeCommand(entry, &writer)
         case .transaction, .clock, .lease, .token, .cleanup, .history, .archive:
-            let update = try stateMachine.evaluate(entry, along, in: view(), &writer.stateMachine, &writer.gaps)
+            // The entry may be tried again, so it must change nothing unless it succeeds.
+            var state = writer.stateMachine
+            let update = try stateMachine.evaluate(entry, along, in: view(), &state, &writer.gaps)
+            writer.stateMachine = state
             makeRoom(payloadBytes: update.payloadBytes, operations: update.operations, &writer)
             update.insert(into: writer.memtable, &writer.gaps)
             writer.appliedBytes += UInt64(update.dataBytes)

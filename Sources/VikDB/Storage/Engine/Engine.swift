@@ -30,7 +30,7 @@ package final class Engine: Sendable {
         /// Runs of deleted keys that scans can skip.
         var gaps: KeyGaps
         var stateMachine = StateMachine.ApplyState()
-        /// Why an entry could not be applied. Nothing may be applied after it.
+        /// Why the next entry could not be applied. A failed read stays only until it has been thrown.
         var failure: StorageError?
     }
 
@@ -47,6 +47,8 @@ package final class Engine: Sendable {
         var sweptChanges: UInt64?
         /// Likewise the applied index, if an operator requested that sweep.
         var operatorSweptIndex: LogIndex?
+        /// See ``Engine/retryMerges()``.
+        var isRetryRequested: Bool = false
         var history = HistoryState()
         /// The state at the newest check, until it is taken.
         var lastPin: (index: LogIndex, view: EngineView?) = (0, nil)
@@ -119,8 +121,9 @@ package final class Engine: Sendable {
     ///
     /// - Parameter along: the reads that this node's clients attached to their transactions, by entry index.
     /// - Returns: the command or transaction result of each entry applied; nil for other kinds of entry.
-    /// - Throws: ``StorageError/incompatible(path:reason:)`` if a command does not decode. The entries before it are
-    ///   applied; each further call throws the same error.
+    /// - Throws: ``StorageError/incompatible(path:reason:)`` if the first entry does not decode; each further call
+    ///   throws the same error. Any other error is a failed read, which has changed nothing, so the next call tries
+    ///   that entry again.
     package func apply(
         _ entries: [Entry], reading along: [LogIndex: TransactionReads] = [:]
     ) throws(StorageError) -> [CommandResult?] {
@@ -148,7 +151,7 @@ package final class Engine: Sendable {
     private func apply(
         _ entries: [Entry], _ along: [LogIndex: TransactionReads], _ writer: inout Writer
     ) throws(StorageError) -> [CommandResult?] {
-        if let failure = writer.failure { throw failure }
+        if let failure = writer.failure { throw Self.report(failure, &writer) }
         var results: [CommandResult?] = []
         results.reserveCapacity(entries.count)
         var reads = 0
@@ -160,7 +163,7 @@ package final class Engine: Sendable {
             } catch {
                 writer.failure = error
                 // The entries before it have results, and the next call throws.
-                if results.isEmpty { throw error }
+                if results.isEmpty { throw Self.report(error, &writer) }
                 break
             }
             writer.applied = FlushedPosition(index: entry.index, term: entry.term)
@@ -176,6 +179,12 @@ package final class Engine: Sendable {
         appliedBytes.store(writer.appliedBytes, ordering: .relaxed)
         stateMachine.finishBatch(&writer.stateMachine)
         return results
+    }
+
+    /// An entry that does not decode may have left a part of itself in the memtable, so nothing may follow it.
+    private static func report(_ failure: StorageError, _ writer: inout Writer) -> StorageError {
+        if case .incompatible = failure {} else { writer.failure = nil }
+        return failure
     }
 
     /// Never while a flush is pending, since a second sealed memtable would stall writes.

@@ -15,6 +15,16 @@ struct TableMaintenance {
         var isSweeping = false
         var counters = EngineCounters()
         var lastMerge: FinishedMerge?
+        var readFailure: MergeFailure?
+        /// Whether flushes wait for ``Engine/retryMerges()``.
+        var holdsFlushes: Bool = false
+    }
+
+    private enum FlushState {
+        case working
+        /// The last one could not read its new table.
+        case held
+        case retrying
     }
 
     let storage: TableStorage
@@ -25,6 +35,8 @@ struct TableMaintenance {
     private var history: HistoryKeeper
     private var counters = EngineCounters()
     private var lastMerge: FinishedMerge?
+    private var lastFailure: MergeFailure?
+    private var flushState: FlushState = .working
     /// See ``Engine/forgetEffects(through:)``.
     var effectsFloor: LogIndex = 0
 
@@ -44,7 +56,15 @@ struct TableMaintenance {
         Status(
             needsMerge: merge != nil || scheduler.isSweeping || scheduler.isDue,
             needsHistoryMerge: history.needsMerge(version.metadata), historyRetryTime: history.retryTime,
-            isSweeping: scheduler.isSweeping, counters: counters, lastMerge: lastMerge)
+            isSweeping: scheduler.isSweeping, counters: counters, lastMerge: lastMerge,
+            readFailure: scheduler.unreadable.isEmpty && flushState == .working ? nil : lastFailure,
+            holdsFlushes: flushState == .held)
+    }
+
+    /// See ``Engine/retryMerges()``.
+    mutating func retry() {
+        scheduler.retryUnreadable()
+        if flushState == .held { flushState = .retrying }
     }
 
     func verifyManifest(_ fileSystem: any FileSystem) throws(StorageError) { try versions.verifyManifest(fileSystem) }
@@ -121,7 +141,14 @@ struct TableMaintenance {
             flushed: sealed.last, nextFileNumber: storage.nextNumber, removed: outdatedEffects(except: mergeInputs))
         if let table { edit.added = [VersionEdit.AddedTable(level: 0, table: table)] }
         let discarded = historyWriter?.finish()
-        try apply(edit, discarded: [discarded].compactMap(\.self))
+        do throws(StorageError) {
+            try apply(edit, discarded: [discarded].compactMap(\.self))
+        } catch  where error.isFailedReadOfTable {
+            flushState = .held
+            lastFailure = MergeFailure(error: error, wastedBytes: UInt64(sealed.memtable.bytes))
+            throw error
+        }
+        flushState = .working
         history.isPaused = false
         scheduler.noteFlush()
         counters.flushes += 1
@@ -169,23 +196,28 @@ struct TableMaintenance {
             defer { for writer in merge.history { writer.endSlice() } }
             guard let outputs = try merge.runSlice(writingAtMost: spare) else { return true }
             self.merge = nil
-            if !merge.isDryRun {
-                try finish(merge, outputs)
-            } else if scheduler.accepts(merge, available) {
-                // A table of nothing but garbage is dropped even if no space is left at all.
-                if merge.keptBytes == 0 { try finish(merge, []) } else { begin(merge.plan, isDryRun: false) }
-            }
+            if merge.isDryRun { try finishDryRun(merge, available) } else { try finish(merge, outputs) }
             return true
+        } catch  where error.isFailedReadOfTable || version.table(causing: error, in: storage) != nil {
+            // The scheduler must not take this for a lack of space.
+            self.merge.take()?.abandon()
+            // A merge also reads tables that are not its input: its output, and for a rewrite any other.
+            let input: [UInt64] = merge.plan.upper + merge.plan.lower
+            let culprit: UInt64? = input.first { storage.path($0) == error.path }
+            scheduler.noteUnreadable(culprit.map { [$0] } ?? input)
+            lastFailure = MergeFailure(error: error, wastedBytes: merge.readBytes)
+            throw error
         } catch {
             abandonMerge()
-            if let table = version.table(causing: error, in: storage) {
-                // A rewrite also reads tables that are not its input.
-                let input: [UInt64] = merge.plan.upper + merge.plan.lower
-                scheduler.noteFailure(in: input.contains(table) ? [table] : input, isDamage: error.isDamage)
-                scheduler.update(for: version)
-            }
             throw error
         }
+    }
+
+    private mutating func finishDryRun(_ merge: MergeJob, _ available: UInt64) throws(StorageError) {
+        scheduler.noteRead(merge.plan)
+        guard scheduler.accepts(merge, available) else { return }
+        // A table of nothing but garbage is dropped even if no space is left at all.
+        if merge.keptBytes == 0 { try finish(merge, []) } else { begin(merge.plan, isDryRun: false) }
     }
 
     private mutating func begin(_ plan: MergePlan, isDryRun: Bool) {
@@ -274,6 +306,7 @@ struct TableMaintenance {
                 flushed: position, installed: position.index, nextFileNumber: storage.nextNumber,
                 removed: version.metadata.levels.joined().map(\.number),
                 added: tables.map { VersionEdit.AddedTable(level: lowest, table: $0) }))
+        flushState = .working
     }
 
     /// Keeps all tables and continues after `position` with one record of the system space replaced, and
@@ -302,6 +335,16 @@ struct TableMaintenance {
             VersionEdit(
                 flushed: position, installed: position.index, nextFileNumber: storage.nextNumber,
                 added: [VersionEdit.AddedTable(level: 0, table: table)]))
+    }
+}
+
+extension StorageError {
+    /// Whether reading a table went wrong. That includes a new one, whose footer is read before the manifest names it.
+    fileprivate var isFailedReadOfTable: Bool {
+        switch self {
+        case .corrupt(let path, _, _), .io("read", let path, _): path.hasSuffix(".sst")
+        default: false
+        }
     }
 }
 

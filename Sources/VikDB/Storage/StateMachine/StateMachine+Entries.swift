@@ -9,7 +9,8 @@ extension StateMachine {
     /// - Parameters:
     ///   - along: the reads that this node's clients attached to their transactions, by entry index.
     ///   - view: the state just before the entry.
-    /// - Throws: ``StorageError`` if the entry does not decode, or a table cannot be read. Nothing may be applied then.
+    /// - Throws: ``StorageError`` if the entry does not decode, or a table cannot be read. Each feature reads
+    ///   before it changes a record in memory, so the caller need only discard `state`.
     func evaluate(
         _ entry: Entry, _ along: [LogIndex: TransactionReads], in view: EngineView, _ state: inout ApplyState,
         _ gaps: inout KeyGaps

@@ -28,7 +28,10 @@ extension NodeReport {
     }
 
     /// How many entries the member is behind. A new leader assumes it has none until the member reports its position.
-    func lag(of member: Member) -> String {
+    ///
+    /// - Parameter isHalted: whether the member applies nothing. It still stores the log, so the leader sees no lag.
+    func lag(of member: Member, isHalted: Bool) -> String {
+        if isHalted { return Terminal.red("halted") }
         if member.leads { return "" }
         if let percent = member.snapshotPercent { return "snapshot \(percent)%" }
         guard let lag = member.lag, member.matchIndex != 0 else { return Self.unknown }

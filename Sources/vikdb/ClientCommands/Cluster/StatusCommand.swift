@@ -10,7 +10,8 @@ struct StatusCommand: RemoteCommand {
         commandName: "status", abstract: "Shows the leader and each member's replication lag.",
         discussion: """
             LAG is the number of log entries a member is behind. HEARD is the time since the leader last heard from \
-            it. Both come from the leader, so they are unknown when there is none.
+            it. Both come from the leader, so they are unknown when there is none. A member that is "halted" \
+            cannot read one of its tables, and so applies no entries.
 
             Standard error names nodes that cannot reach each other, with the likely cause, certificates that expire \
             within 30 days, and what the last integrity check has found (see vikdb verify).
@@ -41,9 +42,11 @@ struct StatusCommand: RemoteCommand {
             return try await printArchive(db, isCurrent: isServing)
         }
         var table = TextTable(["MEMBER", "ROLE", "LAG", "HEARD", "API", "REPLICATION"])
+        let halted: [NodeReport] = survey.reports.filter { $0.halted == true }
         for member in members.sorted() {
+            let lag = status.lag(of: member, isHalted: halted.contains { $0.nodeId == member.nodeId })
             table.append([
-                status.name(of: member), status.role(of: member), status.lag(of: member), status.contact(of: member),
+                status.name(of: member), status.role(of: member), lag, status.contact(of: member),
                 LogText.escaped(member.apiUrl ?? "unknown"), LogText.escaped(member.address),
             ])
         }
@@ -56,7 +59,8 @@ struct StatusCommand: RemoteCommand {
         if let history = status.history { try StandardOutput.write(line: history.text) }
         if !members.isEmpty { try await printCopies(db) }
         try await printArchive(db, isCurrent: isServing)
-        if let trouble = status.trouble { StandardError.write(line: "vikdb status: \(LogText.escaped(trouble))") }
+        if let trouble = status.trouble, status.halted != true { StandardError.warn("status", trouble) }
+        for report in halted { StandardError.warn("status", "\(report.nodeId ?? ""): \(report.trouble ?? "")") }
         for sentence in survey.links.warnings + survey.problems { StandardError.warn("status", sentence) }
         guard members.contains(where: \.leads) else {
             let isLocal = survey.links.mayHaveLeader && !members.isEmpty

@@ -109,7 +109,8 @@ struct TopCommand: RemoteCommand {
         of member: NodeReport.Member, in status: NodeReport, _ now: MetricsSample?,
         since earlier: MetricsSample?
     ) -> [String] {
-        let known = [status.name(of: member), status.role(of: member), status.lag(of: member)]
+        let lag = status.lag(of: member, isHalted: now?["vikdb_halted"] == 1)
+        let known = [status.name(of: member), status.role(of: member), lag]
         guard let now else { return known + [Terminal.red(status.isRunning(member) ? "no metrics" : "not responding")] }
         func rate(_ metric: String) -> String {
             earlier.flatMap { now.rate(of: metric + "_count", since: $0) }.map { "\(Int($0.rounded()))" } ?? ""

@@ -76,7 +76,7 @@ struct VerifyCommand: RemoteCommand {
                 deadline = .now + patience
             } else if .now >= deadline {
                 throw CommandFailure(
-                    "the node is too far behind to follow the check, or too damaged, as its /readyz says; try another",
+                    "the node is too far behind to follow the check, as its /readyz says; try another",
                     status: ClusterStatus.unavailable)
             }
         }

@@ -178,7 +178,7 @@ import VikWire
         }
     }
 
-    @Test func everyWatchEndsAtANodeThatDamageHasHalted() throws {
+    @Test func everyWatchEndsAtANodeThatWillDeliverNoMoreChanges() throws {
         try EmbeddedGateway.run { gateway in
             gateway.service.status.level = .newest
             gateway.service.dictated = .served(.changes(ChangeBatch(through: 8)), index: 8)
@@ -189,11 +189,49 @@ import VikWire
             gateway.advance(by: .seconds(1))
             try #require(client.receiveMore() && !client.isClosed)
 
-            gateway.service.status.isHaltedByDamage = true
+            gateway.service.status.endsWatches = true
             gateway.advance(by: .seconds(1))
 
             for _ in 0..<10 { _ = client.receiveMore() }
             #expect(client.isClosed)
+        }
+    }
+
+    private static func watch(at gateway: EmbeddedGateway, fields: String = "", header: String = "") throws
+        -> EmbeddedClient
+    {
+        let client = try gateway.client()
+        let body = #"{"create_request":{"key":"YQ=="\#(fields)}}"#
+        client.send(
+            Array("POST /v3/watch HTTP/1.0\r\n\(header)Content-Length: \(body.utf8.count)\r\n\r\n\(body)".utf8))
+        return client
+    }
+
+    @Test(arguments: ["", #","progress_notify":true"#], [Rejection.noQuorum, .notReady("it has not joined")])
+    func watchThatBeginsDuringAnOutageWaitsForItsEnd(fields: String, rejection: Rejection) throws {
+        var options = GatewayOptions()
+        options.longAnswerTimeout = .seconds(40)
+        try EmbeddedGateway.run(options) { gateway in
+            gateway.service.dictated = .notServed(rejection)
+            let client = try Self.watch(at: gateway, fields: fields)
+            gateway.advance(by: .seconds(100))
+            try #require(!client.receiveMore() && !client.isClosed)
+
+            gateway.service.dictated = .served(.changes(ChangeBatch(through: 8)), index: 8)
+            gateway.advance(by: .seconds(1))
+
+            while client.receiveMore() {}
+            #expect(String(decoding: client.received, as: UTF8.self).contains(#""created":true"#))
+        }
+    }
+
+    @Test(arguments: [false, true]) func watchDoesNotWaitForALeaderItRequiresOrAtARemovedNode(asks: Bool) throws {
+        try EmbeddedGateway.run { gateway in
+            gateway.service.dictated = .notServed(.noQuorum)
+            let client = try Self.watch(at: gateway, header: asks ? "Grpc-Metadata-Hasleader: true\r\n" : "")
+            gateway.service.status.endsWatches = !asks
+            gateway.advance(by: .seconds(1))
+            #expect(client.response()?.status == 503)
         }
     }
 

@@ -89,10 +89,36 @@ import VikWire
         } _: { node in
             try fill(node)
             let first = try get(node, "/kv/range?limit=1")
-            let index = try #require(first.json["index"] as? Int)
             try move("y", to: "a", node)
+            #expect(first.text.contains("pages=latest"))
             #expect(try keys(from: first, node) == ["b", "m"])
-            #expect(try keys(from: get(node, "/kv/range?start=m&pages=\(index)"), node) == ["m"])
+        }
+    }
+
+    @Test func nodeWithoutHistoryContinuesAnotherNodesScanOnlyInTheSameState() throws {
+        try withNode {
+            $0.engine.history = nil
+        } _: { node in
+            try fill(node)
+            let page = "/kv/range?start=m&pages=\(try node.put("z", ""))"
+            #expect(try keys(from: get(node, page), node) == ["m", "y", "z"])
+            try move("y", to: "a", node)
+            #expect(try get(node, page).status == 410)
+        }
+    }
+
+    @Test(arguments: [#""op":"touch""#, #""op":"put","value":"""#])
+    func laterPageGivesTheTimeThatAKeyHasLeftNow(operation: String) throws {
+        try withNode { node in
+            func write(_ operation: String, ttl: Int) throws {
+                try node.write("POST", "/kv/txn", #"{"then":[{\#(operation),"key":"\#(base64("m"))","ttl":\#(ttl)}]}"#)
+            }
+            try node.put("b", "")
+            try write(#""op":"put","value":"""#, ttl: 600)
+            let path = try #require(try get(node, "/kv/range?limit=1").json["next_path"] as? String)
+            try write(operation, ttl: 9_000)
+            let items = try get(node, path).json["items"] as? [[String: Any]]
+            #expect(try #require(items?.first?["expires_in"] as? Int) > 8_000)
         }
     }
 

@@ -233,7 +233,9 @@ class Operations:
     ) -> AsyncGenerator[Entry, None]:
         """Yields entries in the byte order of their keys, and fetches them a page at a time.
 
-        All pages show the state that the first one saw. Raises Gone if no node's history still has that state.
+        All pages show the state that the first one saw. Raises Gone if no node's history still has that state. An
+        access token without the right `history` can read it for only ten minutes (-watch-history). For a longer scan,
+        give it that right, or pass `pages="latest"`.
 
         Args:
             prefix: Only the keys with this prefix. Alternatively, those from `start` up to, but not including, `end`.

@@ -75,6 +75,7 @@ extension JSONWriter {
             field("plain_peers", strings: plainPeers.map(\.nodeName))
         }
         if status.isDiskFull { field("disk_full", true) }
+        if status.isHalted { field("halted", true) }
         field("trouble", ifPresent: status.complaint)
     }
 

@@ -15,8 +15,8 @@ struct EtcdWatchHandler: RequestHandler {
         try ProtoJSONReader.read(body) { reader throws(HTTPFailure) in
             repeat { try Self.readMessage(&reader, into: &options) } while reader.hasMessage()
         }
-        let status = try context.require(options.wantsPrevious ? .history : .counters)
         guard !options.watches.isEmpty else {
+            let status = try context.require(.counters)
             var encoder = EtcdWatchEncoder(options, EtcdHeader(status, revision: status.appliedIndex), isChunked: false)
             encoder.begin(at: status.appliedIndex)
             var response = Response(.ok)

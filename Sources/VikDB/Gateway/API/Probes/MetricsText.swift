@@ -107,6 +107,7 @@ package struct MetricsText {
             "When the first CA for each use (api, peer) expires, in seconds since 1970.",
             [("api", metrics.apiAuthorityExpiry), ("peer", metrics.peerAuthorityExpiry)])
         gauge("vikdb_disk_full", "Whether writes are rejected because the disk is full.", status.isDiskFull ? 1 : 0)
+        gauge("vikdb_halted", "Whether a table that cannot be read keeps the node from applying.", status.isHalted ? 1 : 0)
         if let droppedAuditLines {
             counter("vikdb_audit_lines_dropped_total", "Lines dropped from the audit log.", UInt64(droppedAuditLines))
         }

@@ -7,6 +7,8 @@ struct RangeHandler: RequestHandler {
     /// If the bounds are in the body, they are unset until it has been read.
     private(set) var range: RangeRequest
     private let isInBody: Bool
+    /// Whether the node has the state of a later page, but the access token may be unable to reach it.
+    private var lacksRightToHistory: Bool = false
 
     /// - Parameter range: the range parsed from the target.
     init(_ range: RangeRequest) {
@@ -33,8 +35,11 @@ struct RangeHandler: RequestHandler {
         }
         if case .version(let index) = range.pages {
             let options = try context.readOptions(range.parameters, at: .index(index))
-            // A node that keeps no history has only the latest state.
-            if context.host.service.status.history == nil { range.pages = .latest }
+            let keys = KeyRange(start: range.start, end: range.end)
+            let isKept: Bool = context.host.service.status.history.map { $0.oldest <= index } ?? false
+            lacksRightToHistory =
+                isKept && context.host.authenticator.isEnforcing
+                && context.requester.token?.rights.historical.covers(keys) == false
             return Self.read(range, options, context)
         }
         guard range.at != nil else {
@@ -60,10 +65,15 @@ struct RangeHandler: RequestHandler {
 
     func failure(ofRead rejection: Rejection) -> HTTPFailure? {
         guard case .version(let index) = range.pages, case .beforeHistory = rejection else { return nil }
+        let cause =
+            lacksRightToHistory
+            ? "but without the right \"history\", an access token can read a state only for -watch-history (10 minutes "
+                + "by default), and only until it gains a right; give the token that right for these keys"
+            : "which this node's history does not have; start again"
         var failure = HTTPFailure(
             .gone,
-            "this scan shows the state at version \(index), which this node's history no longer has, or not for this "
-                + "access token; start again, or let each page show the latest state with pages=latest")
+            "this scan shows the state at version \(index), \(cause), or let each page show the latest state with "
+                + "pages=latest")
         var rest: RangeRequest = range
         rest.pages = .latest
         var path = ByteBuffer()
@@ -81,7 +91,8 @@ extension RangeRequest {
     fileprivate mutating func prepareNextPage(after read: Served<RangePage>, at status: NodeStatus) {
         if at != nil { at = .index(read.index) }
         pin = read.value.pin.map { PinHandle(member: status.memberID, id: $0) }
-        if pages == nil, !hasFixedState, status.history != nil { pages = .version(read.index) }
+        // Without history, any write would end the scan.
+        if pages == nil, !hasFixedState { pages = status.history == nil ? .latest : .version(read.index) }
     }
 }
 

@@ -58,6 +58,8 @@ extension ChangeFeed {
         switch (read, reply.outcome) {
         case (.start(let subscription), .served(.changes(let batch), _)):
             enqueue(.start(subscription, at: batch?.through))
+        case (.start(let subscription), _) where !subscription.watcher.needsMajority && !service.status.endsWatches:
+            heldStarts.append(subscription)
         case (.start(let subscription), _):
             enqueue(.end(subscription, .unavailable, .read(rejected: rejection, mayBeStale: false)))
         case (.page(let subscription), .served(.listing(let page), let index)):

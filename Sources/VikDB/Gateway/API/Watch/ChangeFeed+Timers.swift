@@ -10,14 +10,17 @@ extension ChangeFeed {
     private static let presenceInterval: GatewayDuration = .seconds(5)
     /// How long an unused window stays in the cache.
     private static let cacheTime: GatewayDuration = .seconds(10)
-    /// How often to retry the pages that the node has rejected.
+    /// How often to retry the pages and starts that the node has rejected.
     private static let retryInterval: GatewayDuration = .milliseconds(300)
 
     /// Call this every 100 ms.
     func tick() {
         now += .tick
         cache.evict(unusedSince: now - Self.cacheTime)
-        if now.isMultiple(of: Self.retryInterval) { listings.retryDeferred() }
+        if now.isMultiple(of: Self.retryInterval) {
+            listings.retryDeferred()
+            for subscription in exchange(&heldStarts, with: []) where !subscription.isOver { serve(subscription) }
+        }
         dropEndedWatchers()
         if watcherCount > 0 { checkWatchers() }
         run()
@@ -35,11 +38,11 @@ extension ChangeFeed {
 
     private func checkWatchers() {
         checkAccessIfTokensChanged()
-        // A partition heals by itself, whereas damage lasts until the store is replaced.
-        let isHalted: Bool = service.status.isHaltedByDamage
-        if isHalted || confirmation.hasTimedOut(at: now) {
+        // A partition heals by itself, so some watches outlast it.
+        let endsAll: Bool = service.status.endsWatches
+        if endsAll || confirmation.hasTimedOut(at: now) {
             confirmation.restartTimeout(at: now)
-            for case let subscription? in subscriptions where isHalted || subscription.watcher.needsMajority {
+            for case let subscription? in subscriptions where endsAll || subscription.watcher.needsMajority {
                 enqueue(.end(subscription, .unavailable, nil))
             }
         }
@@ -68,10 +71,12 @@ extension ChangeFeed {
 
     /// Without progress lines, no failed write reveals that a client has left.
     private func checkPresence(of subscription: Subscription) {
-        guard subscription.watcher.isPoll || subscription.watcher.isSilent else { return }
+        let isHeld: Bool = !subscription.hasStarted && !subscription.watcher.needsMajority
+        let isSilent: Bool = isHeld || subscription.watcher.isSilent
+        guard subscription.watcher.isPoll || isSilent else { return }
         if subscription.connection.hasLeftBeforeStart {
             enqueue(.end(subscription, .unavailable, .halfClosedWhileWaiting))
-        } else if subscription.watcher.isSilent {
+        } else if isSilent {
             subscription.connection.markAsLongPoll()
         }
     }

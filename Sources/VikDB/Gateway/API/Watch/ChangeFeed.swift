@@ -71,6 +71,8 @@ final class ChangeFeed {
     var listings = ListingReader<Subscription>()
     /// The watchers that wait for the previous versions of their changes.
     var previousValues = ListingReader<Subscription>()
+    /// The watchers that could not start, and outlast an outage.
+    var heldStarts: [Subscription] = []
     /// As of its last reply.
     var node = ServingNode()
     var confirmation = FeedConfirmation()
@@ -91,7 +93,8 @@ final class ChangeFeed {
     var usage: FeedUsage {
         FeedUsage(
             watchers: watcherCount, bytes: cache.bytes + memory.unsentBytes,
-            items: index.count + scheduler.jobs.count + catchUps.count + listings.count + previousValues.count,
+            items: index.count + scheduler.jobs.count + catchUps.count + listings.count + previousValues.count
+                + heldStarts.count,
             longestTurn: scheduler.longestTurn)
     }
 

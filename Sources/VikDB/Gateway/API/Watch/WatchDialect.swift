@@ -7,7 +7,7 @@ import VikWire
 protocol WatchDialect: Sendable {
     /// Whether a quiet stream gets progress messages.
     var reportsProgress: Bool { get }
-    /// Whether the stream ends once its node has long been without a majority.
+    /// Whether the stream fails to begin without a majority, and ends once its node has long been without one.
     var needsMajority: Bool { get }
     /// Whether any change must come with the previous version of its key, and for which keys.
     var wantsPrevious: Bool { get }

@@ -53,8 +53,8 @@ package struct Watcher {
     var isPoll: Bool { request.wait != nil }
     /// Whether its stream has no progress lines, which would reveal that the client is gone.
     var isSilent: Bool { request.dialect?.reportsProgress == false }
-    /// Whether it ends once its node has long been without a majority, so that the client tries another.
-    var needsMajority: Bool { !hasBegun || request.dialect?.needsMajority != false }
+    /// Whether it ends if its node is without a majority, so that the client tries another.
+    var needsMajority: Bool { request.dialect?.needsMajority != false }
 
     /// The last entry that it has seen, once it follows the log.
     var position: LogIndex? { if case .following(let position, _) = phase { position } else { nil } }

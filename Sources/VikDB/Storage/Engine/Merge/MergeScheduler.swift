@@ -33,9 +33,10 @@ struct MergeScheduler {
     /// How many copies of its input must fit for a merge to start. It doubles whenever one runs out of space, as it may
     /// if compression was turned off.
     private var copies: UInt64 = 1
-    /// The tables that no merge reads any more, and those in which one has met an error that may pass.
-    private var damaged: Set<UInt64> = []
-    private var suspect: Set<UInt64> = []
+    /// The tables that merges avoid, because one has failed to read them.
+    private(set) var unreadable: Set<UInt64> = []
+    /// Those of them that are due for a dry run. That costs one table, whereas their merges may read gigabytes.
+    private var retries: [UInt64] = []
 
     init(_ options: EngineOptions) {
         budget = options.space
@@ -48,21 +49,34 @@ struct MergeScheduler {
     /// Makes `version` current and determines which merge is due.
     mutating func update(for version: Version) {
         levels = version.metadata.levels
-        due = damaged.isEmpty ? picker.pick(levels) : picker.candidates(levels).first(where: isReadable)
+        if !unreadable.isEmpty { unreadable.formIntersection(levels.joined().map(\.number)) }
+        updateDue()
     }
 
-    /// - Parameter isDamage: false for an error that may pass, after which one more attempt is made.
-    mutating func noteFailure(in tables: [UInt64], isDamage: Bool) {
-        if isDamage || !suspect.isDisjoint(with: tables) { damaged.formUnion(tables) }
-        suspect.formUnion(tables)
+    private mutating func updateDue() {
+        due = unreadable.isEmpty ? picker.pick(levels) : picker.candidates(levels).first(where: isReadable)
     }
 
-    private func isReadable(_ plan: MergePlan) -> Bool { damaged.isDisjoint(with: plan.upper + plan.lower) }
+    mutating func noteUnreadable(_ tables: [UInt64]) {
+        unreadable.formUnion(tables)
+        updateDue()
+    }
+
+    /// Records that a dry run has read all of its input.
+    mutating func noteRead(_ plan: MergePlan) {
+        unreadable.subtract(plan.upper)
+        updateDue()
+    }
+
+    mutating func retryUnreadable() { retries = unreadable.sorted() }
+
+    private func isReadable(_ plan: MergePlan) -> Bool { unreadable.isDisjoint(with: plan.upper + plan.lower) }
 
     mutating func noteFlush() { hasNewGarbage = true }
 
-    /// Whether a merge is due because of a level's size or because of tombstones, or a rewrite waits for space.
-    var isDue: Bool { due != nil || postponedBytes != nil }
+    /// Whether a merge is due because of a level's size or because of tombstones, a rewrite waits for space, or a
+    /// table is to be read again.
+    var isDue: Bool { due != nil || postponedBytes != nil || !retries.isEmpty }
 
     var isSweeping: Bool { sweep != nil }
 
@@ -102,6 +116,9 @@ struct MergeScheduler {
     ///
     /// - Parameter available: the free bytes on the disk.
     mutating func next(available: UInt64, effectsFloor: LogIndex) -> MergePlan? {
+        while let number = retries.popLast() {
+            if let plan = rewrite(of: number) { return plan }
+        }
         let spare = spareBytes(available, isRewrite: true)
         if let due {
             if fits(due, available) { return due }
@@ -148,13 +165,19 @@ struct MergeScheduler {
         case .rewriting(var numbers?) where !numbers.isEmpty:
             let number = numbers.removeFirst()
             sweep = .rewriting(numbers)
-            for (level, tables) in levels.enumerated() {
-                guard let table = tables.first(where: { $0.number == number }) else { continue }
-                return MergePlan(rewriting: [table], on: level, .space)
-            }
+            if let plan = rewrite(of: number) { return plan }
             // Another merge has replaced the table, and its output is not part of this pass.
             hasNewGarbage = true
         case .rewriting, nil: sweep = nil
+        }
+        return nil
+    }
+
+    /// Nil if the table is no longer live.
+    private func rewrite(of number: UInt64) -> MergePlan? {
+        for (level, tables) in levels.enumerated() {
+            guard let table = tables.first(where: { $0.number == number }) else { continue }
+            return MergePlan(rewriting: [table], on: level, .space)
         }
         return nil
     }

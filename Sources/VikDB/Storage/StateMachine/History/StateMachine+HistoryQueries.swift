@@ -16,7 +16,10 @@ extension StateMachine {
         }
         switch query.subject {
         case .get(let key): return .found(.value(try view.value(of: key, at: index)), index: index)
-        case .range(let range): return .found(.page(try view.page(range, at: index)), index: index)
+        case .range(let range):
+            var page = try view.page(range, at: index)
+            if query.origin == .scan, index < view.index { try view.updateExpiries(of: &page.items) }
+            return .found(.page(page), index: index)
         case .versions(let versions):
             var page = VersionPage(try points.extent(), since: nil)
             if let required = versions.oldest, required < page.extent.oldest { return .gone(page.extent) }

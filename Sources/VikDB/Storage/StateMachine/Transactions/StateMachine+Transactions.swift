@@ -10,8 +10,12 @@ extension StateMachine {
         var evaluation = try beginEvaluation(in: view, &state, for: transaction.principal)
         // Swapped in and out, because copying the gaps would cost more than they save.
         swap(&evaluation.gaps, &gaps)
-        let decision = try evaluation.decideOnce(transaction, along)
-        swap(&evaluation.gaps, &gaps)
+        let decision: Decision
+        do {
+            // Also after a failed read: readers keep the gaps that were published, and later puts must fill those.
+            defer { swap(&evaluation.gaps, &gaps) }
+            decision = try evaluation.decideOnce(transaction, along)
+        }
         state.clientWrites += UInt64(evaluation.writes.count)
         let effects = TransactionEffects(decision, puts: evaluation.puts)
         return EntryUpdate(evaluation, result: .decided(decision, evaluation.results), effects: effects, author: author)

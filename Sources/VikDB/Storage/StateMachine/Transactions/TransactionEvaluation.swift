@@ -70,8 +70,8 @@ struct TransactionEvaluation {
 
     /// Tests the conditions, and collects the writes and read results of the branch that they choose.
     ///
-    /// - Throws: ``StorageError`` if a table cannot be read or is damaged. The node must then stop, because treating
-    ///   the key as missing could change the outcome.
+    /// - Throws: ``StorageError`` if a table cannot be read or is damaged. The entry must then wait, because
+    ///   treating the key as missing could change the outcome.
     mutating func decide(
         _ transaction: Transaction, _ along: TransactionReads? = nil
     ) throws(StorageError) -> Decision {

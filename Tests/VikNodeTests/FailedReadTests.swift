@@ -255,7 +255,8 @@ import VikWire
         #expect(!node.shell.core.health.isUnhealthy && node.shell.engine.backlog.flush == nil)
         node.shell.engine.requestMerge()
         node.shell.tick(100, running: Lane.allCases)
-        #expect(node.shell.engine.statistics.tableCount == 1)
+        let statistics = node.shell.engine.statistics
+        #expect(statistics.levels[0].tables == 0 && !statistics.isSweeping, "\(statistics.levels)")
     }
 
     @Test func expiryThatMeetsDamageStopsNoNode() throws {

@@ -142,6 +142,8 @@ import VikWire
 
     @Test(arguments: [false, true]) func leaderRemovesItselfOnlyIfAnotherVoterIsHealthy(isOneHealthy: Bool) throws {
         let node = try Self.leader()
+        node.tick(1, answeredBy: [2, 3])
+        node.acknowledge(from: 2, 3)
         for (number, isUnhealthy) in [(2, true), (3, !isOneHealthy)] {
             let reply = HeartbeatReply(
                 term: node.core.term, round: 0, verified: node.core.lastIndex,
@@ -149,9 +151,10 @@ import VikWire
             node.step(.heartbeatReply(reply), from: number)
         }
 
-        _ = node.administer(.remove(nodeName: "node1"))
+        let request = node.administer(.remove(nodeName: "node1"))
         node.run(.log)
 
-        #expect(node.core.configuration?.members.count == (isOneHealthy ? 2 : 3))
+        let count = node.core.configuration?.members.count
+        #expect(count == (isOneHealthy ? 2 : 3), "\(String(describing: node.outcome(of: request)))")
     }
 }

@@ -5,6 +5,7 @@ import VikPlatform
 import VikService
 import VikStorage
 import VikTestSupport
+import VikWire
 
 /// When a node tries a failed read again, and what it does meanwhile (invariant 33).
 @Suite struct NodeConditionTests {

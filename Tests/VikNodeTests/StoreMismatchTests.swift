@@ -49,7 +49,7 @@ import VikWire
         let node = try ShellHarness(members: 3)
         node.step(node.firstAppend, from: 2)
         node.run(.log, .apply)
-        node.tick(61)
+        node.tick(101)
         #expect(!node.status.endsWatches)
 
         node.handle(.peer(isRemoved ? .unknownToPeer(Self.hello(3)) : .storeRejected(Self.hello(3))))

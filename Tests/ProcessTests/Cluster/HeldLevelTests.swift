@@ -24,7 +24,7 @@ extension ProcessTests {
 
         @Test func levelBelowTheOldestCannotBeHeld() throws {
             let run = try Finished(Program.vikdb, ["-hold-level", "11"])
-            #expect(run.exit == .code(64) && run.errors.contains("give 12"), "\(run.errors)")
+            #expect(run.exit == .code(64) && run.errors.contains("from 12"), "\(run.errors)")
         }
 
         /// The level is held as long as any node has the flag. Once the level has risen, the flag has no effect.

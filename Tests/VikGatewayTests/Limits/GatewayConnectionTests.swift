@@ -6,6 +6,7 @@ import Testing
 import VikGateway
 import VikNetwork
 import VikService
+import VikServiceTestSupport
 import VikTestSupport
 import VikWire
 
@@ -213,13 +214,16 @@ import VikWire
             let ids = #"{"ids":\#(Array(10_000_000_000_000..<10_000_000_001_000))}"#
             gateway.service.dictated = .notApplied(.diskFull)
             for client in flood {
-                client.send("PUT /raw/key HTTP/1.1\r\nHost:x\r\nContent-Length: \(value.count)\r\n\r\n" + value)
+                let head = "PUT /raw/key HTTP/1.1\r\nHost:x\r\nContent-Length: \(value.count)\r\n\r\n"
+                client.sendWithinTurn((head + value).utf8)
             }
 
-            holder.send("POST /lease/renew HTTP/1.1\r\nHost:x\r\nContent-Length: \(ids.count)\r\n\r\n" + ids)
+            let head = "POST /lease/renew HTTP/1.1\r\nHost:x\r\nContent-Length: \(ids.count)\r\n\r\n"
+            holder.sendWithinTurn((head + ids).utf8)
 
             // What has not reached the node by now gets another response.
             gateway.service.dictated = nil
+            gateway.advance(by: .milliseconds(10))
             #expect(holder.response()?.status == 507 && flood.last?.response()?.status == 200)
         }
     }

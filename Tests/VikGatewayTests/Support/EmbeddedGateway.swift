@@ -84,10 +84,15 @@ final class EmbeddedClient: HTTPTestClient, ChannelOutboundHandler {
     @discardableResult
     func send(_ bytes: some Collection<UInt8>) -> Bool {
         guard !isDisconnected else { return false }
-        channel.pipeline.fireChannelRead(ByteBuffer(bytes: bytes))
-        channel.pipeline.fireChannelReadComplete()
+        sendWithinTurn(bytes)
         gateway.runPendingWork()
         return true
+    }
+
+    /// Leaves the loop's scheduled work undone, as when several sockets are readable at once.
+    func sendWithinTurn(_ bytes: some Collection<UInt8>) {
+        channel.pipeline.fireChannelRead(ByteBuffer(bytes: bytes))
+        channel.pipeline.fireChannelReadComplete()
     }
 
     /// Sends `bytes` at a steady rate. Returns false if the gateway disconnects first.

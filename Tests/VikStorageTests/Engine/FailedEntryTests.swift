@@ -66,7 +66,7 @@ import VikWire
         disk.readFault = nil
 
         #expect(try engine.apply(Array(run[1...])).count == 2)
-        #expect(try engine.view().get("counter") == "3")
+        #expect(try engine.get("counter") == "3")
     }
 
     @Test func mergeThatFailedOftenNeedsNoMoreSpaceThanBefore() throws {

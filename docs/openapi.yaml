@@ -2012,6 +2012,10 @@ paths:
                 required: [success, archive]
                 properties:
                   success: {type: boolean}
+                  unarchived_seconds:
+                    description: The age of a restored or recovered cluster, if only its origin has had an archiver.
+                    type: integer
+                    minimum: 0
                   archive:
                     description: Null unless an archiver has reported.
                     type: [object, "null"]
@@ -3647,6 +3651,13 @@ components:
         error: {type: string, description: "One sentence: the cause, and what would be accepted."}
         code: {$ref: "#/components/schemas/FailureCode"}
         hint: {$ref: "#/components/schemas/Hint"}
+        element:
+          type: integer
+          minimum: 0
+          description: The position of the faulty element in a list of a batch or transaction, from 0.
+        limit:
+          type: string
+          description: With `too_large`, the node's flag for the limit, such as `-max-value-bytes`, if it has one.
         oldest: {type: integer, format: int64, minimum: 0, description: "With `gone`, where the node's history begins."}
         oldest_time: {type: string, format: date-time}
         candidates:

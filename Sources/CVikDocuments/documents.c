@@ -59,6 +59,9 @@ static const vik_document documents[] = {
     {"expiry.js", SCRIPT, (text){
 #embed "../../clients/web/expiry.js" suffix(, 0)
     }},
+    {"folder-deletion.js", SCRIPT, (text){
+#embed "../../clients/web/folder-deletion.js" suffix(, 0)
+    }},
     {"folder.js", SCRIPT, (text){
 #embed "../../clients/web/folder.js" suffix(, 0)
     }},

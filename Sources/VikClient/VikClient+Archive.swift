@@ -12,7 +12,10 @@ extension VikClient {
     }
 
     /// Nil if no archiver has reported.
-    public func archiveStatus() async throws -> ArchiveStatus? {
+    public func archiveStatus() async throws -> ArchiveStatus? { try await archiveState().status }
+
+    /// - Returns: also the age of a restored cluster that has no archiver, although its origin had one.
+    package func archiveState() async throws -> (status: ArchiveStatus?, unarchivedSeconds: UInt64?) {
         struct Body: Decodable {
             struct Archive: Decodable {
                 let index: UInt64
@@ -22,13 +25,16 @@ extension VikClient {
             }
 
             let archive: Archive?
+            let unarchivedSeconds: UInt64?
         }
-        return try await send(APIRequest(.get, "/cluster/archive"), for: Body.self).archive.map {
+        let body: Body = try await send(APIRequest(.get, "/cluster/archive"), for: Body.self)
+        let status: ArchiveStatus? = body.archive.map {
             ArchiveStatus(
                 version: $0.index, lag: .seconds($0.lagSeconds),
                 fullBackupAge: $0.fullBackupAgeSeconds.map(Duration.seconds),
                 fullBackupOverdue: .seconds($0.fullBackupOverdueSeconds ?? 0))
         }
+        return (status, body.unarchivedSeconds)
     }
 
     /// Tells the nodes that the archiver was stopped for good, so that they no longer report a lag. It is for admins.

@@ -67,6 +67,10 @@ public struct VikError: Error, Hashable, CustomStringConvertible {
     /// The version of the key when a precondition failed; nil if it did not exist.
     public private(set) var currentVersion: UInt64?
     private(set) var currentLease: UInt64?
+    /// The position of the faulty element of a batch or transaction.
+    package private(set) var element: Int?
+    /// The node's flag for the limit that the request exceeds.
+    package private(set) var limit: String?
     package private(set) var origin = Origin.client
     /// The HTTP status, if a server other than a node has responded.
     package private(set) var foreignStatus: Int?
@@ -153,6 +157,8 @@ extension VikError {
         self.init(code, rejection.error, outcome: outcome)
         currentVersion = rejection.version
         currentLease = rejection.lease
+        element = rejection.element
+        limit = rejection.limit
         origin = .node
     }
 

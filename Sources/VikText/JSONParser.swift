@@ -2,6 +2,15 @@
 @usableFromInline
 package protocol JSONFailure: Error {
     static func malformed(_ message: String) -> Self
+    /// - Parameter offset: nil at the end of the text.
+    static func message(expecting expected: String, at offset: Int?) -> String
+}
+
+extension JSONFailure {
+    @usableFromInline
+    package static func message(expecting expected: String, at offset: Int?) -> String {
+        "the JSON body is invalid: expected \(expected) \(offset.map { "at offset \($0)" } ?? "where the body ends")"
+    }
 }
 
 /// A strict pull parser for VikDB's requests and responses: known fields whose values are strings, whole numbers,
@@ -305,8 +314,8 @@ package struct JSONParser<Failure: JSONFailure> {
 
     @usableFromInline
     package func unexpected(_ expected: String, in bytes: Span<UInt8>) -> Failure {
-        let position = offset < bytes.count ? "at offset \(offset)" : "where the body ends"
-        return Self.failure("the JSON body is invalid: expected \(expected) \(position)", at: offset, in: bytes)
+        let message: String = Failure.message(expecting: expected, at: offset < bytes.count ? offset : nil)
+        return Self.failure(message, at: offset, in: bytes)
     }
 
     /// A failure that also names the field at `offset`, if there is one.

@@ -265,4 +265,22 @@ import VikWire
         let bootstrap = Bootstrap(founders: [], own: Self.member(0))
         #expect(bootstrap.missing.isEmpty && Self.configuration(bootstrap) == nil)
     }
+
+    /// Invariant 59. Each founder has a root token, names a missing one, or has no such flag.
+    @Test func missingRootTokenStopsTheBootstrapUnlessAFounderHasOne() {
+        let kinds: [HelloFeatures] = [[], .rootToken, .missingRootToken]
+        for number in 0..<27 {
+            let features: [HelloFeatures] = [1, 3, 9].map { (divisor: Int) in kinds[number / divisor % 3] }
+            let founders = Self.addresses.map { Bootstrap.Founder(id: .founder(address: $0), address: $0) }
+            var bootstrap = Bootstrap(founders: founders, own: Self.member(0), features: features[0])
+            for place in 1...2 {
+                var hello = Self.hello(place)
+                hello.features = features[place].rawValue
+                bootstrap.record(hello)
+            }
+            let waits = features.contains(.missingRootToken) && !features.contains(.rootToken)
+            #expect((Self.configuration(bootstrap) == nil) == waits, "\(features)")
+            #expect((bootstrap.obstacle(hasSeenTerm: false)?.contains("-root-token-file") == true) == waits)
+        }
+    }
 }

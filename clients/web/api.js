@@ -7,6 +7,7 @@ export class Failure extends Error {
         this.code = answer.code;
         this.outcome = answer.outcome;
         this.version = answer.version;
+        this.limit = answer.limit;
     }
 }
 

@@ -27,9 +27,10 @@ export async function look(previous) {
     }
     shown.sort((one, other) => one.node_id.localeCompare(other.node_id, 'en', { numeric: true }));
     const members = await Promise.all(shown.map((member) => ask(member, status)));
-    const { archive } = await json('cluster/archive', { patience }).catch(() => ({}));
+    const { archive, unarchived_seconds: unarchivedSeconds } =
+        await json('cluster/archive', { patience }).catch(() => ({}));
     const copies = await json('cluster/check', { patience }).catch(() => undefined);
-    return { time, status, archive, copies, ...withLeader(members, status) };
+    return { time, status, archive, unarchivedSeconds, copies, ...withLeader(members, status) };
 }
 
 /** A member without its live data, for when the serving node is unreachable. */

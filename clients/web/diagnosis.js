@@ -19,6 +19,9 @@ export function diagnose(view) {
     for (const { node_id, status } of view.members) {
         problems.push(...(status?.warnings ?? []).map((warning) => `${node_id}: ${warning}`));
     }
+    if (view.unarchivedSeconds > maxArchiveLag) {
+        problems.push('No archiver has reported since this cluster was restored: start vikdb backup -follow');
+    }
     if (view.archive?.lag_seconds > maxArchiveLag) {
         problems.push(`The archive is ${duration(view.archive.lag_seconds)} behind: check vikdb backup -follow`);
     }

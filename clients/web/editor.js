@@ -65,6 +65,7 @@ export class Editor {
         byId('close').addEventListener('click', () => this.close());
         byId('show-history').addEventListener('click', () => this.showHistory());
         byId('formats').addEventListener('change', (event) => this.#switchTo(event.target.value));
+        byId('value').addEventListener('input', () => this.#showSize());
         byId('show-lease').addEventListener('click', () => on.leaseChosen(this.#expiry.state.lease));
         byId('touch').addEventListener('click', () => this.#touch());
         byId('remove-ttl').addEventListener('click', () => this.#removeTTL());
@@ -192,7 +193,17 @@ export class Editor {
         this.#bytes = bytes;
         this.#format = format;
         byId('formats').querySelector(`[value="${format}"]`).checked = true;
-        byId('size').textContent = size(bytes.length);
+        this.#showSize();
+    }
+
+    #showSize() {
+        try {
+            byId('size').textContent = size(this.#value().length);
+        } catch (error) {
+            // Half-typed Base64 or hex has no size yet.
+            if (!(error instanceof SyntaxError)) throw error;
+            byId('size').textContent = '';
+        }
     }
 
     /** @throws {SyntaxError} if the text is invalid in the selected format */

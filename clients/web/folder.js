@@ -3,8 +3,9 @@ import { may, mayEdit } from './access.js';
 import { Failure, json } from './api.js';
 import { escaped, toPath } from './bytes.js';
 import { element, notify, required, warn } from './dom.js';
+import { FolderDeletion } from './folder-deletion.js';
 import { read } from './reads.js';
-import { offerUndo } from './undo.js';
+import { namesOf, offerUndo, undoCommand } from './undo.js';
 import { showDeletedKeys } from './versions.js';
 import { count } from './words.js';
 
@@ -102,7 +103,7 @@ async function exportKeys(prefix) {
 
 /** @param {Uint8Array} prefix */
 async function deleteKeys(prefix) {
-    let [total, deleted] = [0, 0];
+    let total = 0;
     try {
         for await (const page of pages(prefix, 'count_only=true')) total += page.count;
     } catch (failure) {
@@ -111,13 +112,18 @@ async function deleteKeys(prefix) {
         return null;
     }
     if (total === 0) return 'There are no keys to delete.';
-    if (!confirm(`Delete ${count(total, 'key')} starting with ${escaped(prefix)}?`)) return '';
-    /** @type {number | undefined} */
-    let before;
-    for await (const page of pages(prefix, 'forward=true', (path) => json(path, { method: 'DELETE' }))) {
-        deleted += page.deleted;
-        before ??= page.version - 1;
-        notify(notice, `Deleting: ${count(deleted, 'key')}…`);
+    const question = `Delete ${count(total, 'key')} starting with ${escaped(prefix)}?`;
+    if (!confirm(`${question} Keys with a lease, such as locks, are left.`)) return '';
+    const deletion = new FolderDeletion();
+    for await (const { items } of pages(prefix, 'keys_only=true&pages=latest', json)) {
+        await deletion.add(items);
+        notify(notice, `Deleting: ${count(deletion.deletedCount, 'key')}…`);
     }
-    return `Deleted ${count(deleted, 'key')}. While history lasts, an undo since version ${before} takes this back.`;
+    const { deletedCount, leased, versions } = deletion;
+    let text = `Deleted ${count(deletedCount, 'key')}.`;
+    if (leased.length > 0) text += ` Left those with a lease, ${namesOf(leased)}.`;
+    const show = leased.length > 0 ? warn : notify;
+    show(notice, versions.length > 0 ? `${text} While history lasts, this takes it back:` : text);
+    if (versions.length > 0) notice.append(element('code', undoCommand(prefix, `-versions ${versions.join()}`)));
+    return null;
 }

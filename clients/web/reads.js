@@ -21,7 +21,7 @@ export async function read(path, options) {
         try {
             return await send(path, options);
         } catch (failure) {
-            if (failure.code !== 'too_large' || !failure.message.includes('-max-range-limit')) throw failure;
+            if (failure.limit !== '-max-range-limit') throw failure;
             rejectedLimit = Math.min(rejectedLimit, limit);
         }
     }

@@ -104,7 +104,8 @@ export class Search {
      */
     #row(key, text) {
         const button = element('button', '', { type: 'button' });
-        button.append(nameOf(key), element('span', text));
+        button.append(nameOf(key));
+        if (text !== '') button.append(element('span', text));
         button.addEventListener('click', () => this.#chosen(key));
         const row = element('li');
         row.append(button);

@@ -108,7 +108,7 @@ function keysOf(change) {
 }
 
 /** @param {string[]} keys in Base64 */
-function namesOf(keys) {
+export function namesOf(keys) {
     const names = keys.slice(0, namesPerChange).map((key) => escaped(fromBase64(key)));
     if (keys.length > namesPerChange) names.push('…');
     return `${count(keys.length, 'key')}: ${names.join(', ')}`;
@@ -213,19 +213,27 @@ function stepOf({ key, op, version, value, before }) {
 }
 
 /**
- * Adds the equivalent command to the notice, safe to paste into a shell.
+ * Adds the equivalent command to the notice.
  *
  * @param {Uint8Array} prefix
  * @param {number} since
  */
 function showCommand(prefix, since) {
+    dialog.notice.append(element('code', undoCommand(prefix, `-since ${since}`)));
+    if (credentials.token) dialog.notice.append(element('p', 'Add -token-file with a file that holds your token.'));
+}
+
+/**
+ * @param {Uint8Array} prefix
+ * @param {string} changes the flag that selects them
+ * @returns a command that is safe to paste into a shell
+ */
+export function undoCommand(prefix, changes) {
     const text = escaped(prefix);
     const isPlainText = areEqual(utf8(text), prefix) && !text.startsWith('-');
     const keys = isPlainText
         ? `-prefix ${shellQuoted(text)}` : `-key-encoding hex -prefix ${toHex(prefix).replace(/\s/g, '')}`;
-    const command = `vikdb undo ${keys} -since ${since} -endpoints ${shellQuoted(location.origin)}`;
-    dialog.notice.append(element('code', command));
-    if (credentials.token) dialog.notice.append(element('p', 'Add -token-file with a file that holds your token.'));
+    return `vikdb undo ${prefix.length > 0 ? keys : '-all'} ${changes} -endpoints ${shellQuoted(location.origin)}`;
 }
 
 /** @param {string} text */

@@ -82,6 +82,8 @@ package struct APIResponse: Sendable {
         /// The version and lease of the key, if a condition failed.
         package let version: UInt64?
         package let lease: UInt64?
+        let element: Int?
+        let limit: String?
     }
 
     package let status: Int

@@ -1,19 +1,17 @@
+import VikPlatform
 import VikStorage
 import VikWire
 
-/// Makes a cluster that is founded with a root token enforce tokens before it serves a client (invariant 59).
-///
-/// The rule depends on the state, not on who founded the cluster, so the next leader continues if the first one dies.
+/// What a newly founded cluster must do before it serves clients, and when it must stop.
 extension NodeShell {
-    /// Whether the cluster must begin to enforce tokens, as far as this node has applied its log.
+    /// Whether the cluster must begin to enforce tokens, as far as this node has applied its log (invariant 59).
+    ///
+    /// This depends on the state, not on who founded the cluster, so the next leader continues if the first one dies.
     var awaitsEnforcement: Bool {
         guard members.hasRootToken, startedUnused, core.baseIndex == 0 else { return false }
         let stateMachine: StateMachine = lanes.engine.stateMachine
         return stateMachine.tokens.version == 0 && stateMachine.clientWriteCount == 0
     }
-
-    /// A follower does not wait for a leader that may run the previous release.
-    var holdsReadsForEnforcement: Bool { awaitsEnforcement && (core.isLeader || level >= .safeDefaults) }
 
     func enforceTokensIfNew() {
         // Until then, an earlier leader's entries may include a write.
@@ -21,5 +19,20 @@ extension NodeShell {
         guard core.propose([Proposal(TokenCommand.setMode(.enforce))]) != nil else { return }
         enforcingTerm = core.term
         events.enforcesTokens()
+    }
+
+    /// A node that boots without its volume cannot know that it has had peers, until one of them calls (invariant 9).
+    /// The quarantine keeps a service manager from bringing the empty store back, and a mounted volume hides it.
+    func stopIfFoundedByMistake(claimedBy caller: Hello) {
+        guard phase.isLogOpen, core.configuration?.members.count == 1, core.lastIndex < WireLimits.minRestoredIndex
+        else { return }
+        let quarantine: String = "\(upkeep.logDirectory)/\(StoreQuarantine.fileName)"
+        let reason: String =
+            "this node has founded a cluster of its own on empty directories, but \(caller.nodeName) "
+            + "(\(caller.address)) of another cluster takes it for a member. If a volume is not mounted here, mount "
+            + "it. If the data is lost, move these directories aside, and start with \"-join \(caller.address)\" in "
+            + "place of -cluster. To keep this cluster, remove the node from the other one or stop that, and delete "
+            + quarantine
+        fail(.rolledBack(path: upkeep.logDirectory, reason: reason))
     }
 }

@@ -19,7 +19,8 @@ extension NodeShell {
         let lag = max(applier.stage.lag, health.log.delay)
         core.isBehind = lag >= options.successorLag || health.lanes.isStalled || !condition.mayLead
         let longestDelay = max(lag, health.lanes.delay)
-        core.health.isUnhealthy = longestDelay >= options.successorLag || health.wasRecentlyStalled || !condition.mayLead
+        core.health.isUnhealthy =
+            longestDelay >= options.successorLag || health.wasRecentlyStalled || !condition.mayLead
         events.logStall(turns.log, delay: health.log.delay)
         events.laneStall(turns.lanes, health.slowestLane, delay: health.lanes.delay)
         events.applyStall(turns.apply, delay: health.apply.delay, applied: applied, committed: committed)
@@ -46,7 +47,9 @@ extension NodeShell {
     func hasWorkingVoter(besides member: MemberID) -> Bool {
         if member != core.id, condition.mayLead { return true }
         // A peer counts as healthy until its first report, which also says whether its disk is full.
-        return core.progressOfPeers.contains { $0.member != member && $0.isDiskFull != nil && fitness(of: $0) > .stalled }
+        return core.progressOfPeers.contains {
+            $0.member != member && $0.isDiskFull != nil && fitness(of: $0) > .stalled
+        }
     }
 
     private func fitness(of peer: RaftCore.PeerProgress) -> Fitness {

@@ -29,7 +29,7 @@ extension NodeShell {
     }
 
     func serveReads() {
-        guard !holdsReadsForEnforcement else { return }
+        guard !awaitsEnforcement else { return }
         reads.serve(applied: applied, now: now, &replies)
         while let (isStale, caller) = reads.takeDueBackup() {
             backups.begin(isStale: isStale, caller, &core, now: now, &replies)

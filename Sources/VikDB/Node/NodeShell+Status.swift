@@ -51,6 +51,7 @@ extension NodeShell {
             status.history = history.extent ?? provisionalHistoryExtent
             status.maxHistoryBytes = min(lanes.engine.options.history?.maxBytes ?? 0, history.spareBytes)
             status.archive = archive.status(at: now, wallTime: history.wallClock?())
+            status.unarchivedTime = archive.unarchivedTime(at: now, wallTime: history.wallClock?())
             status.firstLogIndex = core.baseIndex + 1
             status.incomingSnapshotPercent = installation.percent
             status.isDiskFull = disk.isFull

@@ -264,6 +264,7 @@ package final class NodeShell {
             status.board.update { $0.peers = links.peers }
         case .acquainted(let hello): discovery.acquaint(hello, &core, now: now)
         case .addressRejected(let hello): discovery.rejectedAddress(of: hello, &core, now: now)
+        case .claimed(let hello): stopIfFoundedByMistake(claimedBy: hello)
         case .addresses(let reply): discovery.note(reply, core)
         case .snapshotConnected(let member): outgoing.connection(to: member, isOpen: true)
         case .snapshotDisconnected(let member): outgoing.connection(to: member, isOpen: false)

@@ -40,11 +40,12 @@ extension Node {
         do throws(StartError) {
             own.logWarnings(to: logger)
             try settings.requireClosedPort(of: own, stores.opened)
+            try settings.requireRootToken(of: own)
             let apiAddress: HostPort = settings.announcedAPIAddress(own: own.address, boundPort: api.port)
             let identity: NodeIdentity = own.identity(
                 settings.replication, store: stores.store,
                 apiAddress: APIAddress(apiAddress.description, isSecure: settings.apiCredentials != nil),
-                hasRootToken: settings.rootToken?.current != nil)
+                hasRootToken: settings.rootToken?.current != nil, lacksRootToken: settings.lacksRootToken)
             let eventLoop = nodeGroup.next()
             let inbox = LoopInbox(eventLoop: eventLoop)
             var status = NodeStatus(isReplicated: identity.isReplicated, nodeID: identity.member.nodeName)
@@ -216,6 +217,16 @@ extension PeerSecurity {
 }
 
 extension NodeSettings {
+    fileprivate var lacksRootToken: Bool { rootToken != nil && rootToken?.current == nil }
+
+    /// A mistyped path must not found an open node (invariant 59). A member waits instead, since it may only rejoin.
+    fileprivate func requireRootToken(of own: OwnMember) throws(StartError) {
+        guard lacksRootToken, replication == nil, !own.founders.isEmpty else { return }
+        throw .flags(
+            "-root-token-file is missing or empty, so this new node would let everybody in: correct the path or write "
+                + "a token there, or leave the flag out")
+    }
+
     /// Whoever reaches an open replication port can read and write everything (invariant 63).
     fileprivate func requireClosedPort(of own: OwnMember, _ opened: OpenedNode) throws(StartError) {
         guard let address = own.address, !address.isLoopback, replication?.credentials == nil else { return }

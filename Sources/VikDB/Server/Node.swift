@@ -139,6 +139,9 @@ extension Node {
     /// Whether it serves only clients on its own machine at the moment (invariant 58).
     package var isLocal: Bool { api.mayBeLocal && tokens.policy.mode != .enforce && !status.hasRemoteMembers }
 
+    /// Whether clients need no token at the moment, and are not about to.
+    package var isOpen: Bool { tokens.policy.mode != .enforce && !identity.member.hasRootToken }
+
     /// The probe results, and a short description of the node's state.
     package var health: (isLive: Bool, isReady: Bool, status: String) {
         let status = status.reportable

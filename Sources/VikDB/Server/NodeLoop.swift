@@ -247,6 +247,11 @@ final class NodeLoop: TransportDelegate, NIOScheduledCallbackHandler {
         schedulePump()
     }
 
+    func transportIsClaimed(by caller: Hello) {
+        handle(.peer(.claimed(caller)))
+        schedulePump()
+    }
+
     func transportReceived(_ addresses: AddressReply) {
         handle(.peer(.addresses(addresses)))
         schedulePump()

@@ -25,7 +25,7 @@ package struct NodeSettings: Sendable {
     package var apiCredentials: Rotating<APICredentials>?
     /// From `-root-token-file`; it holds nil while the file is empty.
     package var rootToken: Rotating<Token?>?
-    /// Whether only the user's decision, such as a published port, lets other machines reach the node.
+    /// Whether the node runs in a container with a network of its own.
     package var isInContainer: Bool = false
     /// `-audit-log` and `-audit-writes`
     package var auditLog: String?
@@ -120,14 +120,21 @@ package struct NodeSettings: Sendable {
 
     /// Whether the listener at this address gets ``GatewayOptions/mayBeLocal``.
     package func mayBeLocal(at listener: HostPort?) -> Bool {
+        reasonToServeOthers(at: listener) == nil && apiCredentials?.current.requiresClientCertificates != true
+    }
+
+    /// Why that listener serves other machines even if they have no credentials; nil if it does not.
+    package func reasonToServeOthers(at listener: HostPort?) -> String? {
         var addresses: [HostPort?] = [listener, apiListen, apiAdvertised]
         switch replication?.start {
         case .bootstrap(let founders): addresses += founders.cluster + [founders.advertised].compactMap(\.self)
         case .joining(let join): addresses += join.members + [join.advertised].compactMap(\.self)
         case nil: break
         }
-        let namesOtherHost: Bool = addresses.compactMap(\.self).contains { !$0.host.isEmpty && !$0.isLoopback }
-        return !namesOtherHost && !isInContainer && apiCredentials?.current.requiresClientCertificates != true
+        if let named = addresses.compactMap(\.self).first(where: { !$0.host.isEmpty && !$0.isLoopback }) {
+            return "its flags name the address \(named)"
+        }
+        return isInContainer ? "it runs in a container with a network of its own" : nil
     }
 
     /// Longer than a request may wait in the node, first for a leader and then for a majority.

@@ -69,10 +69,12 @@ package struct OwnMember: Sendable {
 
     /// What the shell needs to know.
     package func identity(
-        _ flags: NodeSettings.Replication?, store: StoreID, apiAddress: APIAddress, hasRootToken: Bool
+        _ flags: NodeSettings.Replication?, store: StoreID, apiAddress: APIAddress, hasRootToken: Bool,
+        lacksRootToken: Bool = false
     ) -> NodeIdentity {
         var member = MemberIdentity(id: id, store: store, nodeName: nodeName, address: address, apiAddress: apiAddress)
         member.hasRootToken = hasRootToken
+        member.lacksRootToken = lacksRootToken
         var identity = NodeIdentity(
             member, cluster: founders, bootstrapWithout: bootstrapWithout, joined: joined,
             addressChanges: addressChanges)

@@ -162,6 +162,8 @@ package struct NodeStatus: Sendable, Equatable {
     package var maxHistoryBytes: UInt64 = 0
     /// As of the last second; nil unless an archiver has reported.
     package var archive: ArchiveStatus?
+    /// The age of a restored or recovered cluster, if its origin had an archiver and none has reported here.
+    package var unarchivedTime: Duration?
     /// The progress of an incoming snapshot, in percent; nil if there is none.
     package var incomingSnapshotPercent: Int?
     /// Writes are rejected because the disk is full.

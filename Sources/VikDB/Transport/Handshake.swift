@@ -84,6 +84,12 @@ package struct Handshake {
         return .reject(rejection, cause: describe(mismatch))
     }
 
+    /// Whether a member of another cluster with data has dialled this address, expecting one of its founders. A
+    /// mistaken `vikdb add` never looks like that.
+    package var isCallForLostFounder: Bool {
+        mismatch == .otherCluster && hello.state == .entries && hello.peer.isFounder
+    }
+
     /// Nil if the connection closes without one.
     package func reply(for decision: AcceptorDecision) -> Hello? {
         var reply = own.answer(to: hello, local)

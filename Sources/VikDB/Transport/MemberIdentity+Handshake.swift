@@ -4,8 +4,7 @@ import VikWire
 extension MemberIdentity {
     package func hello(to peer: MemberID, on channel: PeerChannel, _ local: LocalHello) -> Hello {
         guard let address else { preconditionFailure("a single node has no peers") }
-        var features: HelloFeatures = apiAddress.isSecure ? [.own, .https] : .own
-        if hasRootToken { features.insert(.rootToken) }
+        let features: HelloFeatures = rootTokenFeatures.union(apiAddress.isSecure ? [.own, .https] : .own)
         let sender = Hello.Sender(
             member: id, store: store, nodeName: nodeName, address: address.description,
             apiAddress: apiAddress.authority)
@@ -20,7 +19,7 @@ extension MemberIdentity {
         var answer = self.hello(to: hello.member, on: hello.channel, local)
         // This node may be capped below a level that the other side knows the cluster has already reached.
         answer.maxVersion = max(answer.maxVersion, min(hello.minVersion, Hello.currentVersion))
-        answer.features &= hello.features | HelloFeatures([.https, .rootToken]).rawValue
+        answer.features &= hello.features | HelloFeatures([.https, .rootToken, .missingRootToken]).rawValue
         if answer.understands(.logEnd), let end = local.logEnd {
             answer.logEnd = end
         } else {

@@ -53,6 +53,8 @@ package struct HelloFeatures: OptionSet, Sendable {
     package static let addresses: HelloFeatures = HelloFeatures(rawValue: 1 << 12)
     /// The sender answers a ``LabelRequest``.
     package static let labels: HelloFeatures = HelloFeatures(rawValue: 1 << 13)
+    /// The sender's `-root-token-file` is missing or empty. This is not negotiated either.
+    package static let missingRootToken: HelloFeatures = HelloFeatures(rawValue: 1 << 14)
 
     /// A peer without these is outdated. ``logEnd`` is not among them, because a reply may clear it.
     package static let required: HelloFeatures = [

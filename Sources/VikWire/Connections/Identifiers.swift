@@ -88,6 +88,9 @@ package struct MemberIdentity: Sendable {
     package let apiAddress: APIAddress
     /// Whether `-root-token-file` held a token when the node started.
     package var hasRootToken: Bool = false
+    /// Whether its `-root-token-file` was missing or empty at the start.
+    package var lacksRootToken: Bool = false
+    package var rootTokenFeatures: HelloFeatures { hasRootToken ? .rootToken : lacksRootToken ? .missingRootToken : [] }
 
     package init(id: MemberID, store: StoreID, nodeName: String, address: HostPort?, apiAddress: APIAddress) {
         self.id = id

@@ -40,6 +40,8 @@ package enum WireLimits {
     package static let maxIndex = LogIndex(rawValue: 1 << 62)
     /// A cluster that begins with old data skips at least this many indexes.
     package static let minRestoreLeap: Int = 1 << 19
+    /// Its log begins beyond this index.
+    package static let minRestoredIndex = LogIndex(rawValue: 1 << 32)
     /// Highest read-index round accepted from a peer, for the same reason.
     package static let maxRound: UInt64 = 1 << 62
     /// Maximum number of snapshot chunks in flight: sent, but not yet accepted.

@@ -20,6 +20,7 @@ package enum ClientCommands {
             TokenCommands.self,
         ])
     package static let credentials: [any ParsableCommand.Type] = [SecretCommand.self, CertsCommand.self]
+    package static let importing: any ParsableCommand.Type = ImportCommand.self
 
     /// Whether the command takes another program's command line after `--`.
     package static func runsProgram(_ arguments: [String]) -> Bool {

@@ -64,6 +64,7 @@ class Image:
             ["hostname", hostname],
             ["mount", "--bind", "-o", "ro", self.root, self.root],
             ["mount", "-t", "proc", "proc", self.root / "proc"],
+            ["mount", "-t", "sysfs", "sysfs", self.root / "sys"],
             ["mount", "--bind", "/dev", self.root / "dev"],
             ["mount", "-t", "tmpfs", "shm", self.root / "dev/shm"],
             *(["mount", "--bind", source, f"{self.root}{target}"] for target, source in mounts.items()),

@@ -41,6 +41,8 @@ def create_root_without_container_marks(root):
             (root / entry.name).symlink_to(entry.readlink())
         elif entry.is_dir() and entry.name != "run":
             sh(f"mkdir {root}{entry} && mount --rbind {entry} {root}{entry}")
+    # The inherited one shows the machine's interfaces, and not those of this namespace.
+    sh(f"mount -t sysfs none {root}/sys")
 
 
 def create_other_machine():

@@ -33,7 +33,7 @@ def a_search_finds_names_and_on_request_values(page, cluster):
     write(node, b"search/many/", [{"key": "", "value": "filler", "count": 2500}])
     put(node, "search/z/Wareneingäng".encode(), b"on")
     put(node, b"search/z/\xff", b"\xff" + "first line\nlater comes <b>wareneingäng</b>".encode())
-    expect(find(page, "wareneinGÄNG", "1 match in"), ["search/z/Wareneingäng", ""])
+    expect(find(page, "wareneinGÄNG", "1 match in"), ["search/z/Wareneingäng"])
     expect(page.is_seen("#escapes"), False)
     page.browser.click("#in-values")
     expect(find(page, "wareneingäng", "2 matches in")[2:], [r"search/z/\xFF", "…er comes <b>wareneingäng</b>"])

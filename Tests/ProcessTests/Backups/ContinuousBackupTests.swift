@@ -297,7 +297,7 @@ extension ProcessTests {
             #expect(run.errors.contains("is damaged") && run.errors.contains("the last state before"), "\(run.errors)")
         }
 
-        @Test func keyExportedAtATimeHasTheTimeToLiveThatItHadThen() throws {
+        @Test func savedTimeToLiveOfAnExportIsThatOfItsPoint() throws {
             let single = try SingleNode()
             defer { extendLifetime(single) }
             let node = single.process
@@ -313,7 +313,7 @@ extension ProcessTests {
             // The key's age at that time includes however long the disk took to write it.
             let age: Int = try #require(Int(run.output.dropLast()), "\(run.errors)")
             try Self.waitUntilArchived(try Self.put("later", "1", at: node), at: node)
-            let line = try shell.run("vikdb export archive -at $(cat time)").output
+            let line = try shell.run("vikdb export archive -at $(cat time) -saved-ttls").output
             let seconds = try #require(line.firstMatch(of: /"expires_in":([0-9]+)/).flatMap { Int($0.1) }, "\(line)")
             #expect(seconds >= 58 - age)
         }

@@ -156,7 +156,7 @@ extension ProcessTests {
             try shell.run(
                 """
                 vikdb put "it's/mine" 1; vikdb token create app -allow "read:it's/,write:it's/" > app
-                vikdb token create reader -allow read: > reader; vikdb token mode enforce \(root)
+                vikdb token create reader -allow read-all > reader; vikdb token mode enforce \(root)
                 """)
             for node in secured.cluster.nodes {
                 try poll(for: "\(node.nodeName) enforcing tokens") { () throws -> Void? in

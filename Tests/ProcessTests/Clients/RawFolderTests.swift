@@ -42,8 +42,10 @@ extension ProcessTests {
                 put 's/"' 'http://secret:80'; put -key-encoding hex 732fff2f31 host:82
                 get 's/?format=prometheus' | jq -r '.[] | [.targets[], .labels[]] | join(" ")'; get s/web/
                 status 's/?format=yaml'; status 's/2?format=prometheus'
+                put t/1 0.0.0.0:9100; put t/2 '[::]:9100'; get 't/?format=prometheus' | jq -r '.[].targets[]' | uniq
                 """#, prints: "[]", #"not-an-address.invalid:99999 s/" s/ s/""#, "[::1]:81 s/2 s/",
-                "10.0.0.7:80 s/web/1 s/web/", "host:82 s/%FF/1 s/%FF/", #"{"s/web/1":"10.0.0.7:80"}"#, "400", "400")
+                "10.0.0.7:80 s/web/1 s/web/", "host:82 s/%FF/1 s/%FF/", #"{"s/web/1":"10.0.0.7:80"}"#, "400", "400",
+                "not-an-address.invalid:99999")
         }
 
         @Test func valueIsLabelledAsJSONOnlyIfItIsJSONAndThatIsAskedFor() throws {

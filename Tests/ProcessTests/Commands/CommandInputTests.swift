@@ -53,7 +53,7 @@ extension ProcessTests {
         }
 
         @Test func closedStandardOutputPreventsAResultThatWouldBeLost() throws {
-            for command in ["token create app -allow read:", "lease grant 60", "secret", "backup -"] {
+            for command in ["token create app -allow read-all", "lease grant 60", "secret", "backup -"] {
                 let run = try shell.run("vikdb \(command) >&-")
                 #expect(run.exit == .code(74), "\(command): \(run.errors)")
             }

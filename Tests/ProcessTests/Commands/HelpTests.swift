@@ -116,7 +116,7 @@ extension ProcessTests {
             let node = try SingleNode()
             defer { extendLifetime(node) }
             let endpoints: [String] = ["-endpoints", "\(node.process.host):\(node.process.apiPort)"]
-            let created = try Finished(Program.vikdb, ["token", "create", "app", "-allow", "read:"] + endpoints)
+            let created = try Finished(Program.vikdb, ["token", "create", "app", "-allow", "read-all"] + endpoints)
             try #require(created.exit == .code(0), "\(created.errors)")
 
             let commands: [[String]] = [["version"], ["status"] + endpoints, ["token", "list"] + endpoints]

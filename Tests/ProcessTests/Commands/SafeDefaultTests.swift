@@ -28,7 +28,9 @@ extension ProcessTests {
                 ("false | vikdb put k -file /dev/stdin", 5, "is empty"),
                 ("vikdb put k -file /dev/stdin < /dev/null", 5, "is empty"),
                 ("vikdb scan -prefix -h", 64, "asks for help"),
-                ("vikdb register k address", 5, "permanent key"),
+                ("vikdb register k address", 5, "permanent key"), ("vikdb register s 0.0.0.0:9100", 64, "no machine"),
+                ("vikdb register s $UNSET:9100", 64, "no machine"), ("vikdb register s '[::]:80'", 64, "no machine"),
+                (#"vikdb token create app -allow "read:a/,write:$UNSET""#, 64, "write-all"),
                 ("printf \"if value k != 'kept'\\nput k new\" | vikdb txn", 64, "single quotes"),
                 ("vikdb put gone new -keep-ttl", 1, "has expired"),
                 ("vikdb watch -key k -initial -limit 1 -- false", 5, "failed for"),
@@ -141,6 +143,74 @@ extension ProcessTests {
         @Test func syncNamesTheHiddenFilesThatItSkips() throws {
             let run = try shell.run("mkdir -p d/sub d/.git; touch d/a d/.env d/sub/.htaccess; vikdb sync d d/")
             #expect(run.exit == .code(0) && run.errors.contains("dot: .env, .git, sub/.htaccess\n"), "\(run.errors)")
+        }
+
+        @Test func exportGivesTheTimeLeftNowUnlessAskedForTheSavedOne() throws {
+            let run = try shell.run(
+                """
+                vikdb put code 4711 -ttl 5 >/dev/null; vikdb backup -follow archive -interval 1s 2>/dev/null &
+                vikdb backup file >/dev/null; v=$(vikdb put long x -ttl 1h)
+                until vikdb export archive -at $v >/dev/null 2>&1; do sleep 0.1; done; kill $!; wait $!
+                while vikdb get code >/dev/null 2>&1; do sleep 0.1; done; sleep 3
+                vikdb export archive -at $v | vikdb import -; vikdb export file -prefix code | vikdb import -
+                vikdb export file -prefix code -saved-ttls | grep -c '"expires_in":[1-5]}'; vikdb get code
+                """)
+            let skipped = " keys; skipped 1 that have expired\n"
+            #expect(run.output == "imported 2\(skipped)imported 0\(skipped)1\n", "\(run.output) \(run.errors)")
+        }
+
+        // MARK: Keys with a lease
+
+        @Test func importLeavesLocksThatItsTokenMayRead() throws {
+            let run = try shell.run(
+                #"""
+                lease=$(vikdb lease grant 1h); for key in a/lock b/lock; do vikdb put $key x -lease $lease; done >/dev/null
+                printf '{"key":"%s","value":"MQ=="}\n' $(for key in a/lock a/new b/lock; do printf $key | base64; done) >keys
+                vikdb import keys; vikdb token create app -allow read:a/,write-all >app
+                vikdb token create ops -allow admin >ops; vikdb token mode enforce -token-file ops
+                export VIKDB_TOKEN_FILE=ops; vikdb import keys -token-file app; vikdb scan; vikdb token list | cut -f2
+                """#)
+            let scan = "a/lock\tx\na/new\t1\nb/lock\t1\nk\tkept\n"
+            #expect(
+                run.output == "imported 1 keys\nimported 2 keys\n\(scan)read:a/,write-all\nadmin\n", "\(run.errors)")
+            #expect(run.errors.contains("left 2 keys with a lease in the cluster: a/lock, b/lock"))
+        }
+
+        @Test func deleteOfAPrefixLeavesLocksUnlessTheyAreIncluded() throws {
+            let run = try shell.run(
+                """
+                { vikdb put a/lock x -lease $(vikdb lease grant 1h); vikdb put a/key x; vikdb put a/ttl x -ttl 1h; } >log
+                vikdb delete -prefix a/ -dry-run; vikdb delete -prefix a/; vikdb scan -keys-only
+                vikdb delete -prefix a/ -include-leased
+                """)
+            #expect(run.output == "2\n2\na/lock\nk\n1\n", "\(run.errors)")
+            #expect(run.errors.contains("left 1 key with a lease, which -include-leased deletes too: a/lock"))
+        }
+
+        @Test func deleteOfAPrefixLeavesAKeyThatGetsALeaseMeanwhile() throws {
+            let proxy = try InterferingProxy(
+                before: node, at: "POST /kv/txn", run: "vikdb put a/1 y -lease $(vikdb lease grant 1h); vikdb put a/2 y"
+            )
+            defer { extendLifetime(proxy) }
+            let run = try shell.run(
+                "for n in 1 2 3; do vikdb put a/$n x; done >log; vikdb delete -prefix a/ -endpoints \(proxy.endpoint); "
+                    + "vikdb scan")
+            #expect(run.output == "2\na/1\ty\nk\tkept\n", "\(run.errors)")
+        }
+
+        // MARK: Founding
+
+        @Test func missingRootTokenStopsOnlyTheFirstStart() throws {
+            let run = try CommandShell(endpoints: ["127.0.0.1:\(Ports.take())"]).run(
+                """
+                vikdb -addr $VIKDB_ENDPOINTS -data-dir data -root-token-file typo; echo $?
+                for flags in '' '-root-token-file typo'; do
+                    vikdb -addr $VIKDB_ENDPOINTS -data-dir data $flags 2>log &
+                    until vikdb increment starts 2>/dev/null || ! kill -0 $!; do sleep 0.1; done; kill $!; wait $!
+                done
+                grep -c 'no root token' log
+                """)
+            #expect(run.output == "64\n1\n2\n1\n" && run.errors.contains("would let everybody in"), "\(run.errors)")
         }
     }
 }

@@ -77,8 +77,8 @@ extension ProcessTests {
             try expect(
                 """
                 put c/z x -ttl 1h; echo '{"c/a": "1", "c/z": "2"}' >c.json
-                vikdb import c.json 2>&1 | grep -o 'c/z has a lease or a time to live'; vikdb scan
-                """, prints: "c/z has a lease or a time to live\nc/z\tx")
+                vikdb import c.json 2>&1 | grep -o 'c/z has a time to live'; vikdb scan
+                """, prints: "c/z has a time to live\nc/z\tx")
         }
 
         @Test func objectOfAnotherFolderOrWithoutKeysDeletesNothing() throws {
@@ -280,12 +280,12 @@ extension ProcessTests {
                 #"""
                 fill 1 x; vikdb sync d c/ -output json >out 2>errors
                 jq -c --argjson version "$(vikdb scan -output json | jq .version)" \
-                    'if .since then .since -= $version else . end' out
+                    'if .since then .since -= $version | .versions |= tonumber - $version else . end' out
                 undo errors; vikdb scan -count
                 """#,
                 prints: """
                     {"action":"create","key":"Yy8x"}
-                    {"conflicts":0,"since":-1,"written":1}
+                    {"conflicts":0,"since":-1,"versions":0,"written":1}
                     0
                     """)
         }
@@ -326,7 +326,7 @@ extension ProcessTests {
             try expect(
                 #"""
                 fill 3 x; printf large >d/2
-                for flag in -trim -partial; do status d c/ $flag; grep -c 'c/2: its value is 5 bytes' errors; done
+                for flag in -trim -partial; do status d c/ $flag; grep -c 'c/2: .*value is 5 bytes' errors; done
                 """#, prints: "exit 5\n1\nexit 5\n1", flags: ["-max-value-bytes", "4"])
         }
 
@@ -369,7 +369,7 @@ extension ProcessTests {
             try expect(
                 """
                 fill 1 x; status d c/ -timeout 4s -endpoints \(proxy.endpoint)
-                grep -c 'will not cover this run.*: vikdb history -prefix c/' errors
+                grep -c 'outcome is unknown.*: vikdb history -prefix c/' errors
                 """, prints: "exit 3\n1", on: node)
         }
 
@@ -401,18 +401,18 @@ extension ProcessTests {
         }
 
         @Test func killedPartialSyncHasDeletedNothingAndCanBeFinishedOrTakenBack() throws {
-            let node = try SingleNode(flags: ["-max-txn-operations", "128"])
+            let node = try SingleNode(flags: ["-max-txn-operations", "1000"])
             // The first is the whole plan, which is rejected.
             let proxy = try InterferingProxy(before: node, at: "POST /kv/txn", after: 2, then: .hang)
             defer { extendLifetime(proxy) }
             try expect(
                 """
-                for n in $(seq -w 70); do touch d/x$n; done; put c/a old
+                for n in $(seq -w 506); do touch d/x$n; done; put c/a old
                 vikdb sync d c/ -partial -delete -endpoints \(proxy.endpoint) >/dev/null 2>killed &
                 until grep -qs undo killed || ! kill -0 $!; do sleep 0.05; done; kill -9 $!; vikdb scan -count
                 changes d c/ -partial -delete | cut -c 1-6 | uniq -c | xargs
-                undo killed "-endpoints $VIKDB_ENDPOINTS"; vikdb scan
-                """, prints: "65\n6 create 1 delete 1 exit 0\nc/a\told", on: node)
+                undo killed "-endpoints $VIKDB_ENDPOINTS"; vikdb scan -count
+                """, prints: "501\n6 create 1 delete 1 exit 0\n6", on: node)
         }
 
         @Test(.needs(.nginx)) func proxysBodyLimitMakesPartialSyncAndUndoUseSmallerTransactions() throws {
@@ -428,6 +428,43 @@ extension ProcessTests {
                 fill 20 %100000s; status d c/; grep -c -- -partial errors; status d c/ -partial
                 fill 20 x; status d c/; undo out; vikdb get c/20 -output raw | wc -c
                 """#, prints: "exit 5\n1\nexit 0\nexit 0\n100000", on: node)
+        }
+
+        @Test(arguments: ["", "-partial"]) func printedUndoTakesBackOnlyItsOwnWrites(flag: String) throws {
+            try expect(
+                """
+                put c/1 old; put c/2 old; fill 9 new; status d c/ \(flag)
+                put c/switch off; put c/2 theirs; undo out 2>errors; echo $?; grep -c '1 key' errors; vikdb scan
+                """, prints: "exit 0\n2\n1\nc/1\told\nc/2\ttheirs\nc/switch\toff",
+                flags: flag.isEmpty ? [] : ["-max-txn-operations", "4"])
+        }
+
+        @Test func emptyDirectoryDeletesNoKeys() throws {
+            try expect(
+                """
+                fill 1 x; mkdir -p d/a/module d/unused; put c/a/module/deep/x 1
+                status d c/ -delete; grep -c 'a/module/ is empty.*submodule' errors
+                touch d/a/module/.git; status d c/ -delete; vikdb scan -count; status d c/
+                rm -r d/a; changes d c/ -delete
+                """, prints: "exit 5\n1\nexit 5\n1\nexit 0\ndelete\tc/a/module/deep/x\nexit 0")
+        }
+
+        @Test(arguments: [
+            ("vikdb scan -output json", "JSON Lines"), (#"echo '[{"key":"c/a","flags":0,"value":""}]'"#, "an array"),
+            (#"echo '{"kvs":[{"key":"Yy9h","value":"","mod_revision":2}]}'"#, "an export of etcd"),
+        ])
+        func otherFormIsNamedWithTheCommandThatReadsIt(source: String, form: String) throws {
+            try expect(
+                "put c/a 1; \(source) >keys; status keys c/; grep -c 'is \(form).*vikdb import' errors; vikdb import keys",
+                prints: "exit 5\n1\nimported 1 keys")
+        }
+
+        @Test func onlyTheFormOfTheRawRouteBringsAWarning() throws {
+            try expect(
+                """
+                put c/a 1; curl -s $VIKDB_ENDPOINTS/raw/c/ >raw; vikdb scan -prefix c/ -object >object
+                for file in raw object; do { vikdb sync $file c/; vikdb import $file; } 2>&1 | grep -c 'scan -object'; done
+                """, prints: "2\n0")
         }
     }
 }

@@ -57,7 +57,7 @@ extension ProcessTests {
             let run = try run(
                 Self.interruption + #"""
                     export VIKDB_TOKEN=$(vikdb token create admin -allow admin)
-                    reader=$(vikdb token create reader -allow history:); vikdb token mode enforce >/dev/null
+                    reader=$(vikdb token create reader -allow history-all); vikdb token mode enforce >/dev/null
                     VIKDB_TOKEN=$reader eval "$(printed 'take it back with' out) -yes" >/dev/null; echo $?
                     eval "$(printed 'finish it with' out) -yes" >/dev/null; echo $?; vikdb scan | grep -c aaaaaaaa
                     """#)
@@ -81,7 +81,7 @@ extension ProcessTests {
                 #"""
                 printf '{"key":"YS8v%s","value":""}\n' $(seq 1000 8499) | vikdb import - >/dev/null
                 vikdb delete -prefix a/; vikdb undo -prefix a/ >plan 2>/dev/null
-                eval "$(printed 'since it began' plan) -yes" >/dev/null; vikdb scan -count
+                eval "$(printed 'back all of it' plan) -yes" >/dev/null; vikdb scan -count
                 """#)
             #expect(run.output == "7500\n7500\n", "\(run.errors)")
         }
@@ -310,6 +310,20 @@ extension ProcessTests {
             try await apply(sample.afterUndo, db)
             try shell.run(Self.functions + #"command=$(printed 'take this back' screen); eval "${command:-true} -yes""#)
             try await expect(sample.takenBack, db)
+        }
+
+        @Test func versionsAreTakenBackWithoutTheWritesBetweenAndAfterThem() throws {
+            let run = try run(
+                #"""
+                put() { vikdb put "$@"; }
+                { put a 0; put b 0; put c 0; put d 0; } >/dev/null
+                one=$(printf 'put a 1\nput b 1\nput c 1\ndelete d\nput e 1' | vikdb txn >/dev/null; put mark 1)
+                first=$(vikdb get a -output json | grep -o '"version":[0-9]*' | cut -d: -f2)
+                put b theirs >/dev/null; two=$(put b 2); { put c theirs; put e 1; put other x; } >/dev/null
+                vikdb undo -all -versions $first,$one,$two -yes >plan; echo $?; grep -c 'leave 1 key' plan; vikdb scan
+                vikdb undo -all -versions 99999 -yes; echo $?
+                """#)
+            #expect(run.output == "2\n1\na\t0\nb\ttheirs\nc\ttheirs\nd\t0\nother\tx\n5\n", "\(run.errors)")
         }
     }
 }

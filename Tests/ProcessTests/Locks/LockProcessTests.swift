@@ -157,13 +157,29 @@ extension ProcessTests {
             #expect(try isLocked())
         }
 
-        @Test(arguments: [false, true]) func onlyANormalExitLeavesBackgroundProcesses(hasTerminal: Bool) throws {
+        @Test(arguments: [false, true], ["setsid", "nohup"])
+        func onlyANormalExitLeavesDetachedProcesses(hasTerminal: Bool, detacher: String) throws {
             for (ending, isLeft) in [("exit 141", true), ("kill -USR1 $$", false)] {
                 let session = try start(
-                    "trap '' HUP; exec $LOCK sh -c 'sleep 600 & note daemon $!; \(ending)'", hasTerminal)
+                    "exec $LOCK sh -c '\(detacher) sleep 600 >log 2>&1 & note daemon $!; \(ending)' 2>errors",
+                    hasTerminal)
                 #expect(try session.shell.wait() == .code(isLeft ? 141 : 128 + SIGUSR1))
                 #expect(ShellSession.isRunning(try session.process("daemon")) == isLeft)
             }
+        }
+
+        /// Under `nohup`, an ignored SIGHUP says nothing about a process.
+        @Test(arguments: [false, true], ["", "trap '' HUP; "])
+        func lockIsHeldUntilBackgroundProcessesHaveEnded(hasTerminal: Bool, prelude: String) throws {
+            let session = try start(
+                "\(prelude)$LOCK sh -c 'sleep 600 & note worker $!; exit 7' 2>errors & job=$!; "
+                    + "until grep -qs 'keeping the lock until process' errors; do sleep 0.05; done; note told; wait $job",
+                hasTerminal)
+            let worker = try session.process("worker")
+            _ = try session.process("told")
+            #expect(try isLocked())
+            kill(worker, SIGTERM)
+            #expect(try session.shell.wait() == .code(7) && !isLocked())
         }
 
         /// `vikdb lock`, and the programs whose behavior it follows.

@@ -19,7 +19,7 @@ extension ProcessTests {
                     kill $! && wait $!
                 }
                 vikdb token create ops -allow admin > ops
-                for name in leaked narrowed kept; do vikdb token create $name -allow read:,write:a/ > $name; done
+                for name in leaked narrowed kept; do vikdb token create $name -allow read-all,write:a/ > $name; done
                 archive
                 good=$last
                 vikdb token delete leaked
@@ -48,27 +48,72 @@ extension ProcessTests {
                     """), "\(run.output)")
         }
 
-        @Test func restoreKeepsTheRevocationsOfAClusterThatWasRestoredBefore() throws {
-            let run = try CommandShell(endpoints: ["127.0.0.1:\(Ports.take())"]).run(
+        /// `serve` runs a node and its archiver, and `$2` once the first backup is stored.
+        private func runWithArchive(_ script: String) throws -> Finished {
+            try CommandShell(endpoints: ["127.0.0.1:\(Ports.take())"]).run(
                 """
                 set -e
-                serve() {
+                trap 'kill $(jobs -p) 2> /dev/null || true' EXIT
+                start() {
                     vikdb -addr "$VIKDB_ENDPOINTS" -data-dir $1 2> /dev/null &
                     node=$!
                     until vikdb health > /dev/null 2>&1; do sleep 0.1; done
-                    vikdb token $2 > /dev/null
+                }
+                serve() {
+                    start $1
                     vikdb backup -follow archive -interval 1s 2> /dev/null &
                     until vikdb status | grep -q ^archive; do sleep 0.2; done
+                    eval "$2" > /dev/null
                     kill $! && wait $!
                     kill $node && wait $node
                 }
-                serve first 'create leaked -allow read:'
+                \(script)
+                """)
+        }
+
+        @Test func restoreKeepsTheRevocationsOfAClusterThatWasRestoredBefore() throws {
+            let run = try runWithArchive(
+                """
+                serve first 'vikdb token create leaked -allow read-all'
                 origin=$(ls archive)
                 vikdb restore archive -data-dir second > /dev/null
-                serve second 'delete leaked'
+                serve second 'vikdb token delete leaked'
                 vikdb restore archive -from "$origin" -data-dir third | tail -n +2
                 """)
             #expect(run.output == "dropped the token leaked, which was deleted or rotated later\n", "\(run.errors)")
+        }
+
+        @Test func clusterThatWasGivenUpNeitherRevivesNorDropsATokenOfItsOrigin() throws {
+            let run = try runWithArchive(
+                """
+                serve first 'for name in deleted rotated; do vikdb token create $name -allow read-all; done
+                    before=$(vikdb put mark x)'
+                origin=$(ls archive)
+                vikdb restore archive -data-dir abandoned > /dev/null
+                serve abandoned true
+                serve first 'vikdb token delete deleted; vikdb token create live -allow admin
+                    vikdb token rotate rotated; vikdb token rotate rotated -finish'
+                vikdb restore archive -from "$origin" -data-dir newest | tail -n +2 | sed 's/.*: //'
+                vikdb restore archive -from "$origin" -at $before -data-dir earlier | tail -n +2 | cut -d, -f1
+                start newest; vikdb token list | cut -f1
+                """)
+            let dropped = "dropped the token deleted\ndropped the token rotated\n"
+            #expect(run.output == "live\n\(dropped)live\nrotated\n", "\(run.errors)")
+        }
+
+        @Test(arguments: ["vikdb restore archive -data-dir next", "vikdb restore file -data-dir next"])
+        func restoredClusterLagsUntilAnArchiverReportsOrItIsToldThatNoneWill(command: String) throws {
+            let run = try runWithArchive(
+                """
+                lag() { curl -s $VIKDB_ENDPOINTS/metrics | sed -n 's/^vikdb_archive_lag_seconds //p'; }
+                serve first 'vikdb backup file'
+                \(command) > /dev/null; cp -a next twin; start next
+                until [ "0$(lag)" -gt 1 ]; do sleep 0.2; done; vikdb status | grep -o '^archive\\|^no archiver'
+                curl -fsS -X DELETE $VIKDB_ENDPOINTS/cluster/archive > /dev/null
+                while [ -n "$(lag)" ]; do sleep 0.2; done; kill $node && wait $node
+                serve twin 'vikdb status > status'; grep -o '^archive\\|^no archiver' status
+                """)
+            #expect(run.exit == .code(0) && run.output == "no archiver\narchive\n", "\(run.errors)")
         }
     }
 }

@@ -92,19 +92,14 @@ extension ProcessTests {
             _ = try poll(for: "the reload") { try status() == 401 ? true : nil }
         }
 
-        @Test func nodeStartsWithoutItsRootTokenFile() throws {
-            let single = try SingleNode(flags: ["-root-token-file", "/nonexistent/root.token"])
-            defer { extendLifetime(single) }
-            try single.process.waitForLine("no root token")
-        }
-
         @Test(.tags(.realTime)) func runningCommandsFollowARotationOfTheirTokenFile() throws {
             let secured = try Self.stableCluster()
             let shell = CommandShell(endpoints: secured.endpoints)
             defer { extendLifetime((secured, shell)) }
             let admin = "export VIKDB_TOKEN_FILE=\(secured.rootTokenFile); "
             try shell.run(
-                admin + "vikdb token create app -allow read:,write: > app; vikdb token mode enforce; vikdb put k 1")
+                admin
+                    + "vikdb token create app -allow read-all,write-all > app; vikdb token mode enforce; vikdb put k 1")
             let watcher = try shell.start("watch", "exec vikdb watch k -initial -limit 2 -token-file app")
             let holder = try shell.start(
                 "lock",
@@ -125,7 +120,7 @@ extension ProcessTests {
             let shell = CommandShell(endpoints: [secured.endpoints[0]])
             defer { extendLifetime((secured, shell)) }
             let list = try shell.run(
-                "vikdb token create app -allow read: > old; vikdb token rotate app > new; "
+                "vikdb token create app -allow read-all > old; vikdb token rotate app > new; "
                     + "vikdb token self -token-file new -endpoints \(secured.endpoints[2]) >&2; vikdb token list")
             #expect(
                 list.output.contains("old secret not used since") && list.output.contains("new secret last used"),
@@ -138,7 +133,7 @@ extension ProcessTests {
             let shell = CommandShell(endpoints: secured.endpoints)
             defer { extendLifetime((secured, shell)) }
             let run = try shell.run(
-                "vikdb token create app -allow read: > app; "
+                "vikdb token create app -allow read-all > app; "
                     + "vikdb token mode enforce -token-file \(secured.rootTokenFile); "
                     + "vikdb backup b -token-file app")
             #expect(run.exit == .code(2), "\(run.errors)")
@@ -167,7 +162,7 @@ extension ProcessTests {
             }
             let app = files.path + "/app"
             let backup = files.path + "/backup"
-            TextFile.write(try run("token", "create", "app", "-allow", "read:, write:").output, to: app)
+            TextFile.write(try run("token", "create", "app", "-allow", "read-all, write-all").output, to: app)
             #expect(try run("token", "mode", "enforce").exit == .code(0))
             // A node shows its metrics to anyone until it has applied the change.
             for node in nodes {

@@ -12,8 +12,9 @@ extension ProcessTests {
         private static func nodeLog(after setUp: String, flags: String = "") throws -> String {
             let shell = CommandShell()
             defer { extendLifetime(shell) }
-            let node = try shell.start(
-                "node", setUp + "exec vikdb -addr 127.0.0.1:\(Ports.take()) -root-token-file none \(flags)")
+            let port = Ports.take()
+            let member = "-node-id a -replication-port \(port) -cluster 127.0.0.1:\(port) -root-token-file none"
+            let node = try shell.start("node", setUp + "exec vikdb -addr 127.0.0.1:\(Ports.take()) \(member) \(flags)")
             defer { node.kill() }
             return try poll(for: "the node") { node.errors.contains("API listening") ? node.errors : nil }
         }

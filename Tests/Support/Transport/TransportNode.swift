@@ -114,6 +114,8 @@ package final class TransportNode: Sendable {
 
         func transportRejectedAddress(of caller: Hello) {}
 
+        func transportIsClaimed(by caller: Hello) {}
+
         func transportReceived(_ addresses: AddressReply) {
             node.seen.withLock { $0.addresses.append(addresses) }
         }

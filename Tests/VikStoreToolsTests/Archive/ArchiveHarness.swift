@@ -195,7 +195,10 @@ final class ArchiveHarness: ArchiveSource, ArchiveStorage, @unchecked Sendable {
 
     // MARK: Checks
 
-    var paths: [String] { get throws { try directory.clusters().flatMap(directory.paths) } }
+    /// Of the backups and runs.
+    var paths: [String] {
+        get throws { try directory.clusters().flatMap(directory.paths).filter { RetentionRecord(path: $0) == nil } }
+    }
     var catalog: ArchiveCatalog { get throws { try directory.catalog(of: cluster.id) } }
     var backupCount: Int { events.count { if case .backedUp = $0 { true } else { false } } }
 

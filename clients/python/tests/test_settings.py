@@ -132,7 +132,7 @@ def test_locks_and_mirrors_outlast_a_new_right_of_their_token(guarded_node):
     with db.mirror("grows/") as mirror:
         with db.lock("grows/lock"):
             waiter.start()
-            token_command("update", "grows", "-allow", "read:,write:grows/")
+            token_command("update", "grows", "-allow", "read-all,write:grows/")
         waiter.join()
         eventually(lambda: "grows/next" in mirror.snapshot())
 

@@ -65,6 +65,8 @@ extension JSONWriter {
         field("error", failure.message)
         field("code", failure.code.rawValue)
         field("hint", ifPresent: failure.hint)
+        if let element = failure.element { field("element", element) }
+        field("limit", ifPresent: failure.limit)
         if let version = failure.version {
             if version == 0 { nullField("version") } else { field("version", version) }
         }

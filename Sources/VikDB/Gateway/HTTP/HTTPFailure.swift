@@ -35,6 +35,10 @@ package struct HTTPFailure: Error, Equatable, Sendable {
     var location: String?
     /// A likely cause that the message cannot state for certain.
     var hint: String?
+    /// The position of the faulty element in a list of a batch or transaction.
+    var element: Int?
+    /// The flag that sets the limit which the request exceeds.
+    var limit: String?
     /// For a failed precondition: the key's version, or 0 if the key does not exist.
     var version: LogIndex?
     /// The lease attached to that key, if any.
@@ -94,7 +98,21 @@ package struct HTTPFailure: Error, Equatable, Sendable {
 
     /// - Parameter what: what is too large, and how large it is.
     package static func tooLarge(_ what: String, _ limit: GatewayLimits.Limit) -> HTTPFailure {
-        HTTPFailure(.tooLarge, "\(what), the limit is \(limit.value) (\(limit.flag))")
+        var failure = HTTPFailure(.tooLarge, "\(what), the limit is \(limit.value) (\(limit.flag))")
+        if limit.flag.hasPrefix("-") { failure.limit = String(limit.flag.prefix { $0 != " " }) }
+        return failure
+    }
+
+    /// Runs `read`, and attributes any failure to the element at this position.
+    static func inElement<Value>(_ position: Int, _ read: () throws(HTTPFailure) -> Value) throws(HTTPFailure) -> Value
+    {
+        do {
+            return try read()
+        } catch {
+            var failure: HTTPFailure = error
+            failure.element = position
+            throw failure
+        }
     }
 
     /// The body of a request that takes none is thrown away, up to a limit.

@@ -74,7 +74,9 @@ struct ArchiveMonitor {
             oldestWrite = nil
         }
         self.record = record
-        guard let record, oldestWrite == nil, searched < applied, !isScanning else { return nil }
+        guard let record, record.unarchivedSince == nil, oldestWrite == nil, searched < applied, !isScanning else {
+            return nil
+        }
         isScanning = true
         return (record.index, searched)
     }
@@ -88,8 +90,13 @@ struct ArchiveMonitor {
         oldestWrite = (now, Self.duration(from: scan.time, to: wallTime), scan.time)
     }
 
+    /// See ``NodeStatus/unarchivedTime``. It is at least this node's uptime, whatever the wall clock says.
+    func unarchivedTime(at now: NodeInstant, wallTime: UnixTime?) -> Duration? {
+        record?.unarchivedSince.map { max(Self.duration(from: $0, to: wallTime), .seconds((now - .start).seconds)) }
+    }
+
     func status(at now: NodeInstant, wallTime: UnixTime?) -> ArchiveStatus? {
-        guard let record else { return nil }
+        guard let record, record.unarchivedSince == nil else { return nil }
         var lag: Duration = .zero
         if let oldestWrite {
             let sinceFound = now - oldestWrite.foundAt

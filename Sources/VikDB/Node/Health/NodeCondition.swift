@@ -36,7 +36,8 @@ package struct NodeCondition {
 
     /// Merges that keep failing read no more than this per second, on average.
     private static let maxWastedBytesPerSecond: UInt64 = 64 << 20
-    private static let remedy: String = "It keeps trying; if that goes on, see \"Damaged stores\" in \(StoreTexts.guide)"
+    private static let remedy: String =
+        "It keeps trying; if that goes on, see \"Damaged stores\" in \(StoreTexts.guide)"
 
     package init(_ options: NodeOptions) {
         calmTime = options.stallCalmTime

@@ -19,6 +19,8 @@ package struct Bootstrap {
 
     private let founders: [Founder]
     private let own: Member
+    /// What this node's Hello says about its root token.
+    private let ownFeatures: HelloFeatures
     private var answers: [MemberID: Hello] = [:]
     /// Founders whose last response said that they belong to a cluster that does not know this node.
     private var strangers: [MemberID: Hello] = [:]
@@ -28,9 +30,10 @@ package struct Bootstrap {
     private var hasListened = false
 
     /// - Parameter founders: none for a node that joins a cluster, which bootstraps nothing.
-    package init(founders: [Founder], own: Member) {
+    package init(founders: [Founder], own: Member, features: HelloFeatures = []) {
         self.founders = founders
         self.own = own
+        ownFeatures = features
     }
 
     /// Records a founder's Hello.
@@ -84,6 +87,15 @@ package struct Bootstrap {
         return nodeNames.first { !seen.insert($0).inserted }
     }
 
+    /// A founder that was meant to have a root token, if none has one. The cluster would be open (invariant 59).
+    private var founderWithoutRootToken: String? {
+        let others: [Hello] = founders.filter { $0.id != own.id }.compactMap { answers[$0.id] }
+        let hasToken: Bool = ownFeatures.contains(.rootToken) || others.contains { $0.understands(.rootToken) }
+        guard !hasToken, !isRecorded else { return nil }
+        if ownFeatures.contains(.missingRootToken) { return own.nodeName }
+        return others.first { $0.understands(.missingRootToken) }?.nodeName
+    }
+
     /// A founder that holds entries, but whose log does not record this store. So the cluster exists already, and this
     /// store is new to it and must not vote.
     package var memberWithEntries: Hello? {
@@ -123,6 +135,10 @@ package struct Bootstrap {
             }
             return "first start: waiting for \(founders.joined(separator: ", "))"
         }
+        if let nodeName = founderWithoutRootToken {
+            return "first start: the -root-token-file of \(nodeName) is missing or empty, so the cluster would let "
+                + "everybody in: correct the path or write a token there, or leave the flag out, and restart that node"
+        }
         if isAlone, !hasListened { return "first start: listening for members of a cluster that already has data" }
         let voted = hasSeenTerm || isRecorded ? [] : votedMembers
         guard !voted.isEmpty else { return nil }
@@ -160,7 +176,7 @@ package struct Bootstrap {
         clusterID: ClusterID, hasSeenTerm: Bool, highestLevel: Level = .newest
     ) -> Configuration? {
         guard founders.contains(where: { $0.id == own.id }), missing.isEmpty, doubledName == nil, strangers.isEmpty,
-            caller == nil, !isAlone || hasListened
+            caller == nil, founderWithoutRootToken == nil, !isAlone || hasListened
         else { return nil }
         var members: [Member] = [own]
         for founder in founders where founder.id != own.id {

@@ -15,7 +15,8 @@ struct BootstrapAttempt {
         let own = identity.member
         plan = Bootstrap(
             founders: identity.founders,
-            own: Member(id: own.id, store: own.store, address: own.address?.description ?? "", nodeName: own.nodeName))
+            own: Member(id: own.id, store: own.store, address: own.address?.description ?? "", nodeName: own.nodeName),
+            features: own.rootTokenFeatures)
     }
 
     mutating func record(_ hello: Hello) {

@@ -9,6 +9,7 @@ package struct StoreQuarantine {
     private let directory: String
     private let fileSystem: any FileSystem
 
+    package static let fileName: String = "quarantine"
     private static let maxReasonBytes: UInt64 = 4096
 
     package init(logDirectory: String, fileSystem: any FileSystem) {
@@ -16,7 +17,7 @@ package struct StoreQuarantine {
         self.fileSystem = fileSystem
     }
 
-    package var path: String { directory + "/quarantine" }
+    package var path: String { directory + "/" + Self.fileName }
 
     package func isActive() throws(StorageError) -> Bool { try fileSystem.exists(path) }
 

@@ -309,24 +309,20 @@ struct TableMaintenance {
         flushState = .working
     }
 
-    /// Keeps all tables and continues after `position` with one record of the system space replaced, and
-    /// without the records at `removedKeys`.
+    /// Keeps all tables and continues after `position`, with some records of the system space replaced.
     ///
-    /// - Throws: ``StorageError`` if the table with the record, or the manifest, cannot be written.
-    mutating func beginAnew(
-        after position: FlushedPosition, setting key: [UInt8], to value: ByteBuffer, removing removedKeys: [[UInt8]]
-    ) throws(StorageError) {
+    /// - Throws: ``StorageError`` if the table with the records, or the manifest, cannot be written.
+    mutating func beginAnew(after position: FlushedPosition, setting records: [(key: [UInt8], value: [UInt8])])
+        throws(StorageError)
+    {
         try versions.renewManifestIfNeeded()
-        let bytes = removedKeys.reduce(key.count + value.readableBytes) { $0 + $1.count }
-        let room = Memtable.roomNeeded(payloadBytes: bytes, operations: 1 + removedKeys.count)
+        let bytes = records.reduce(0) { $0 + $1.key.count + $1.value.count }
+        let room = Memtable.roomNeeded(payloadBytes: bytes, operations: records.count)
         let memtable = Memtable(capacity: Memtable.capacity(forRoom: room))
-        key.span.withUnsafeBytes { key in
-            value.withUnsafeReadableBytes {
-                memtable.insert(.system, key, $0, index: position.index, ordinal: 0)
+        for (key, value) in records {
+            key.withUnsafeBytes { key in
+                value.withUnsafeBytes { memtable.insert(.system, key, $0, index: position.index, ordinal: 0) }
             }
-        }
-        for removed in removedKeys {
-            removed.withUnsafeBytes { memtable.insert(.system, $0, nil, index: position.index, ordinal: 0) }
         }
         guard let table = try FlushJob(memtable: memtable, storage: storage).run() else {
             preconditionFailure("the memtable has the record")

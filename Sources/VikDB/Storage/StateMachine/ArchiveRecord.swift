@@ -13,6 +13,14 @@ package struct ArchiveRecord: Equatable, Sendable {
 
     init() {}
 
+    /// For a new cluster whose origin had an archiver. Any report of a backup replaces it.
+    init(unarchivedSince time: UnixTime) {
+        backup = FullBackupReport(index: 0, time: time, nextDue: nil)
+    }
+
+    /// When the cluster began, if it has inherited the need for an archiver, and none has reported yet.
+    package var unarchivedSince: UnixTime? { index == 0 && backup?.index == 0 ? backup?.time : nil }
+
     /// Reports may be repeated, and several archivers may overtake each other, so the highest indexes win.
     ///
     /// - Parameter entry: the index of the report itself.

@@ -42,8 +42,11 @@ extension StateMachine {
     /// History must not keep the states before this index.
     var forgottenIndex: LogIndex { cutoffs.forgotten }
 
-    /// The records to remove when the data becomes that of a new cluster, of which no archive has anything yet.
-    var keysNotInheritedByNewCluster: [[UInt8]] { archive == nil ? [] : [ClusterRecord.archivedIndex.key] }
+    /// The records to set when the data becomes that of a new cluster, of which no archive has anything yet.
+    func recordsOfNewCluster(at time: UnixTime, wasArchived: Bool) -> [(key: [UInt8], value: [UInt8])] {
+        guard wasArchived || archive != nil else { return [] }
+        return [(ClusterRecord.archivedIndex.key, ArchiveRecord(unarchivedSince: time).bytes)]
+    }
 
     var lastTokenChange: LogIndex { tokens.version }
 

@@ -23,13 +23,14 @@ final class ArchiveInspector: Sendable {
     func summary(of cluster: ClusterID) throws(ArchiveError) -> ArchiveSummary {
         let failures = readFailures.withLock { $0 }
         var summary = ArchiveSummary(of: cluster)
-        try storage.forEachFile(of: cluster) { file, condition in
+        let record: RetentionRecord? = try storage.forEachFile(of: cluster) { file, condition in
             switch condition {
             case .partial: summary.addPartial(file)
             case .empty: summary.emptyFile = file
             case .complete: if failures[file, default: 0] < Self.maxReadFailures { summary.add(file) }
             }
         }
+        summary.retentionRecord = record
         return summary
     }
 

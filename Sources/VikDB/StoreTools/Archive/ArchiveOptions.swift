@@ -3,8 +3,8 @@ package struct ArchiveOptions: Sendable {
     /// How long writes are collected for one file.
     package var interval: Duration = .seconds(10)
     package var backupInterval: Duration = .seconds(86_400)
-    /// How far back every state stays restorable.
-    package var retention: Duration = .seconds(14 * 86_400)
+    /// How far back every state stays restorable; nil to follow the archive's newest ``RetentionRecord``.
+    package var retention: Duration?
     /// A file is written early once its entries have this size. As many again are fetched while it is stored.
     package var maxRunBytes: Int = 8 << 20
     /// How often the newest files are looked up while there is nothing to report.
@@ -14,6 +14,6 @@ package struct ArchiveOptions: Sendable {
 
     package init() {}
 
-    /// This many full backups span ``retention`` if they are taken on time. They are kept whatever the clocks say.
-    var minBackups: Int { Int((retention / backupInterval).rounded(.up)) + 1 }
+    /// This many full backups span `retention` if they are taken on time. They are kept whatever the clocks say.
+    func minBackups(for retention: Duration) -> Int { Int((retention / backupInterval).rounded(.up)) + 1 }
 }

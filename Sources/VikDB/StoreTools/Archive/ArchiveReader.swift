@@ -21,7 +21,7 @@ package struct ArchiveReader {
 
     private static let comparedFiles = 4
 
-    private var catalog: ArchiveCatalog
+    package private(set) var catalog: ArchiveCatalog
     private let storage: any ArchiveStorage
     private let scratch: () -> any FileSystem
     private let options: EngineOptions
@@ -109,12 +109,7 @@ package struct ArchiveReader {
     /// Brings `later` to the newest state in this catalog, as far as its files can be read. Unusable ones are reported.
     package func readNewestTokens(into later: inout LaterTokens) throws(ArchiveError) {
         for file in catalog.files.reversed() where file.isBackup && file.last.index > later.index {
-            try skippingIfUnusable { () throws(ArchiveError) in
-                try storage.withBackup(in: file) { reader throws(BackupError) in
-                    while reader.keyCount == 0, try reader.next() != nil {}
-                    later = LaterTokens(reader.tokens, at: file.last.index)
-                }
-            }
+            if let tokens = try tokens(in: file) { later = LaterTokens(tokens, at: file.last.index) }
         }
         let runs: [ArchiveFile] = catalog.files.filter { !$0.isBackup && $0.last.index > later.index }
         storage.prefetch(runs.map(\.path))
@@ -129,6 +124,26 @@ package struct ArchiveReader {
             }
         }
         if later.index < catalog.lastIndex { later.isComplete = false }
+    }
+
+    /// The tokens of the oldest backup that can be read.
+    package func oldestTokens() throws(ArchiveError) -> LaterTokens? {
+        for file in catalog.files where file.isBackup {
+            if let tokens = try tokens(in: file) { return LaterTokens(tokens, at: file.last.index) }
+        }
+        return nil
+    }
+
+    /// Nil if the backup is unusable, which is reported.
+    private func tokens(in backup: ArchiveFile) throws(ArchiveError) -> TokenTable? {
+        var tokens: TokenTable?
+        try skippingIfUnusable { () throws(ArchiveError) in
+            try storage.withBackup(in: backup) { reader throws(BackupError) in
+                while reader.keyCount == 0, try reader.next() != nil {}
+                tokens = reader.tokens
+            }
+        }
+        return tokens
     }
 
     private func skippingIfUnusable(_ read: () throws(ArchiveError) -> Void) throws(ArchiveError) {

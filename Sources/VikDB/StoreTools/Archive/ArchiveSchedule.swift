@@ -28,10 +28,10 @@ struct ArchiveSchedule {
         case backUp(ClusterID)
         /// Read a whole backup that was found in the listing.
         case verify(ArchiveFile)
-        /// List the files, check that they reach `expected`, and delete what has expired.
-        case review(ClusterID, expected: LogIndex, retained: ClosedRange<UnixTime>?)
+        /// List the files, check that they reach `expected`, and delete what has expired by `present`.
+        case review(ClusterID, expected: LogIndex, present: UnixTime?)
         /// The first review, for which the files have just been listed.
-        case expire(ArchiveSummary, retained: ClosedRange<UnixTime>?)
+        case expire(ArchiveSummary, present: UnixTime?)
     }
 
     private enum Phase {
@@ -325,12 +325,11 @@ struct ArchiveSchedule {
         // A review comes first, because deleting may free the space that a backup needs.
         if now >= agenda.review {
             // Nothing is deleted if this stays nil.
-            var retained: ClosedRange<UnixTime>?
-            if now >= deletionDue, let clusterTime = stream.clusterTime {
-                retained = retainedTimes(clusterTime: clusterTime, ownTime: time)
-            }
-            if let listing = agenda.listing { return .expire(listing, retained: retained) }
-            return .review(stream.cluster, expected: stream.hasBase ? stream.restorable : 0, retained: retained)
+            var present: UnixTime?
+            // The earlier of the two clocks counts, because one that is ahead must not empty the archive.
+            if now >= deletionDue, let clusterTime = stream.clusterTime { present = min(clusterTime, time) }
+            if let listing = agenda.listing { return .expire(listing, present: present) }
+            return .review(stream.cluster, expected: stream.hasBase ? stream.restorable : 0, present: present)
         }
         let isBackupDue = now >= agenda.backup && stream.hasWritesSinceBackup
         let needsBackup = !stream.hasBase || isBackupDue
@@ -338,15 +337,6 @@ struct ArchiveSchedule {
         guard stream.hasBase, let backup = stream.backup else { return nil }
         guard let due = agenda.verification, now >= due else { return nil }
         return .verify(backup.file)
-    }
-
-    /// The times whose states must stay restorable. The earlier of the two clocks counts as the present, because one
-    /// that is ahead must not empty the archive.
-    private func retainedTimes(clusterTime: UnixTime, ownTime: UnixTime) -> ClosedRange<UnixTime> {
-        let present = min(clusterTime, ownTime).seconds
-        let retention = options.retention.wholeSeconds
-        let oldest = present > retention ? present - retention : 0
-        return UnixTime(seconds: oldest)...UnixTime(seconds: present)
     }
 
     /// A backup counts even if the schedule has started over while it was taken.

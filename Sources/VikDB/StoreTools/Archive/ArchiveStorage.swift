@@ -60,15 +60,24 @@ extension ArchiveStorage {
     }
 
     /// Visits a cluster's files in any order. Names that no archiver would have written are ignored.
+    ///
+    /// - Returns: the newest record of `-keep`.
+    @discardableResult
     package func forEachFile(of cluster: ClusterID, visit: (ArchiveFile, ListedCondition) -> Void) throws(ArchiveError)
+        -> RetentionRecord?
     {
+        var newest: RetentionRecord?
         try list(cluster) { path, size in
             let isPartial = path.hasSuffix(ArchiveFile.partialSuffix)
             let finalPath = isPartial ? String(path.dropLast(ArchiveFile.partialSuffix.count)) : path
-            guard let file = ArchiveFile(path: finalPath) else { return }
+            guard let file = ArchiveFile(path: finalPath) else {
+                if let record = RetentionRecord(path: path), record.supersedes(newest) { newest = record }
+                return
+            }
             let condition: ListedCondition = if isPartial { .partial } else if size == 0 { .empty } else { .complete }
             visit(file, condition)
         }
+        return newest
     }
 
     /// Lists a cluster's files. Empty ones are included, so that a restore reports them instead of ending before them.

@@ -29,6 +29,7 @@ package struct ArchiveSummary: Sendable {
     private(set) var oldestPartialEnd: LogIndex = .max
     /// One of the files that were left out because they have no bytes.
     var emptyFile: ArchiveFile?
+    var retentionRecord: RetentionRecord?
     private var newestLabelledRun: ArchiveFile?
     private var unsortedBackups: [ArchiveFile] = []
     private var spans: [Span] = []

@@ -22,6 +22,9 @@ package final class Archiver: Sendable {
         /// The archiver continues as if the file did not exist.
         case damaged(ArchiveError)
         case backedUp(ArchiveFile, keys: UInt64, bytes: UInt64)
+        /// An archiver without `-keep` follows the archive's record, or has chosen this time because there was none.
+        case keeping(Duration, isChosen: Bool)
+        case cannotRecordRetention(ArchiveError)
         case deleted(files: Int)
         case cannotDelete(ArchiveError)
         /// It is tried again later.
@@ -34,11 +37,14 @@ package final class Archiver: Sendable {
     private let source: any ArchiveSource
     private let storage: any ArchiveStorage
     private let inspector: ArchiveInspector
-    private let minBackups: Int
+    private let options: ArchiveOptions
     private let clock: Clock
     private let notify: @Sendable (Event) -> Void
     private let schedule: Mutex<ArchiveSchedule>
     private let random: Mutex<SplitMix64>
+    /// The cluster whose folder has had this archiver's `-keep` as its newest record. It is recorded only once, or two
+    /// archivers with different flags would take turns for ever.
+    private let recordedFor: Mutex<ClusterID?> = Mutex(nil)
 
     /// - Parameter seed: for file names. It must differ for every archiver.
     package init(
@@ -47,10 +53,10 @@ package final class Archiver: Sendable {
     ) {
         self.source = source
         self.storage = storage
+        self.options = options
         self.clock = clock
         self.notify = notify
         inspector = ArchiveInspector(storage) { notify(.damaged($0)) }
-        minBackups = options.minBackups
         schedule = Mutex(ArchiveSchedule(options))
         random = Mutex(SplitMix64(seed: seed))
     }
@@ -141,13 +147,14 @@ package final class Archiver: Sendable {
         case .verify(let backup):
             guard try inspector.isIntact(backup) else { return record(in: generation) { $0.lostFiles(at: now) } }
             record(in: generation) { $0.verified() }
-        case .review(let cluster, let expected, let retained):
+        case .review(let cluster, let expected, let present):
             let summary = try inspector.summary(of: cluster)
             let newestState = summary.periods.last?.last.index ?? 0
             guard newestState >= expected else { return startRepair(in: generation) }
-            try take(.expire(summary, retained: retained), in: generation)
-        case .expire(let summary, let retained):
-            if let retained { try deleteExpired(in: summary, retained: retained) }
+            try take(.expire(summary, present: present), in: generation)
+        case .expire(let summary, let present):
+            let retention: Duration = try retention(in: summary)
+            if let present { try deleteExpired(in: summary, keeping: retention, before: present) }
             record(in: generation) { $0.reviewed(at: now) }
         }
     }
@@ -181,8 +188,49 @@ package final class Archiver: Sendable {
         notify(.filesMissing)
     }
 
-    private func deleteExpired(in summary: ArchiveSummary, retained: ClosedRange<UnixTime>) throws(ArchiveError) {
-        let expiry = try ArchiveExpiry(summary, retained: retained, minBackups: minBackups, inspector)
+    /// How far back states must stay restorable. Records that time, unless the archive has it.
+    private func retention(in summary: ArchiveSummary) throws(ArchiveError) -> Duration {
+        let recorded: Duration? = summary.retentionRecord?.retention
+        if let own = options.retention {
+            let isRecorded: Bool = recordedFor.withLock { $0 == summary.cluster } || own == recorded
+            if isRecorded || store(own, in: summary) { recordedFor.withLock { $0 = summary.cluster } }
+            return own
+        }
+        if let recorded {
+            notify(.keeping(recorded, isChosen: false))
+            return recorded
+        }
+        var others: [Duration] = []
+        for cluster in try storage.clusters() where cluster != summary.cluster {
+            if let record = try storage.forEachFile(of: cluster, visit: { _, _ in }) { others.append(record.retention) }
+        }
+        let chosen: Duration = RetentionRecord.safeRetention(
+            oldestBackup: summary.backups.compactMap(\.backupTime).min(), at: clock().wall, others: others)
+        if store(chosen, in: summary) { notify(.keeping(chosen, isChosen: true)) }
+        return chosen
+    }
+
+    /// A failure does not end the review, whose deletions may make room for the record.
+    ///
+    /// - Returns: whether it has succeeded.
+    private func store(_ retention: Duration, in summary: ArchiveSummary) -> Bool {
+        let record = RetentionRecord(retention, of: summary.cluster, after: summary.retentionRecord, nonce: nonce)
+        var bytes: ByteBuffer = record.contents
+        do throws(ArchiveError) {
+            try storage.create(record.path) { exchange(&bytes, with: ByteBuffer()) }
+            return true
+        } catch {
+            notify(.cannotRecordRetention(error))
+            return false
+        }
+    }
+
+    private func deleteExpired(in summary: ArchiveSummary, keeping retention: Duration, before present: UnixTime)
+        throws(ArchiveError)
+    {
+        let oldest = UnixTime(seconds: present.seconds - min(retention.wholeSeconds, present.seconds))
+        let expiry = try ArchiveExpiry(
+            summary, retained: oldest...present, minBackups: options.minBackups(for: retention), inspector)
         do throws(ArchiveError) {
             let count = try expiry.deleteFiles(in: storage)
             if count > 0 { notify(.deleted(files: count)) }

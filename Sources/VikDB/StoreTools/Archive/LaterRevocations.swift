@@ -57,4 +57,28 @@ package struct LaterTokens {
         }
         index = entry.index
     }
+
+    /// What another cluster's folder says about `tokens`.
+    ///
+    /// That cluster may have begun with an older state of this one, and been given up. So only its own changes count.
+    ///
+    /// - Parameters:
+    ///   - first: the tokens of the folder's oldest backup.
+    ///   - ownEnd: the last index of the cluster that `tokens` are from.
+    /// - Returns: the tokens as that cluster has changed them, and the names of those that it never had.
+    package func changes(to tokens: TokenTable, since first: TokenTable, after ownEnd: LogIndex)
+        -> (tokens: TokenTable, unknown: [String])
+    {
+        var unknown: [String] = []
+        let changed: [Token] = tokens.all.compactMap { token in
+            if let newest = self.tokens[token.name], newest.id == token.id {
+                return newest.changedAt > ownEnd ? newest : token
+            }
+            if first[token.name]?.id == token.id { return nil }
+            unknown.append(token.name)
+            return token
+        }
+        let hasOwnMode: Bool = self.tokens.policy.enforcementChangedAt > ownEnd
+        return (TokenTable(hasOwnMode ? self.tokens.policy : tokens.policy, changed), unknown)
+    }
 }

@@ -11,7 +11,9 @@ package final class ReplayedState {
     private static let batchEntries: Int = 1_024
 
     private let engine: Engine
-    private let header: BackupHeader
+    private let cluster: ClusterID
+    /// The newest time of day that the archive has shown, and the reading of the cluster's clock at that point.
+    private var label: (time: UnixTime, clock: ClusterTime)
     package private(set) var last: LogPlace
 
     /// Small enough for any machine, whatever the size of the data.
@@ -39,7 +41,8 @@ package final class ReplayedState {
         }
         try storage.withBackup(in: backup) { reader throws(BackupError) in try engine.install(&reader, report: report) }
         self.engine = engine
-        header = BackupHeader(clusterID: backup.cluster, time: backup.backupTime!, isStale: false)
+        cluster = backup.cluster
+        label = (backup.backupTime!, try Self.clock(of: engine))
         last = backup.last
     }
 
@@ -47,6 +50,7 @@ package final class ReplayedState {
     func apply(_ run: EntryRun, through index: LogIndex) throws(ArchiveError) {
         var batch = [Entry]()
         var previousTerm = run.previous.term
+        let lastLabel: Entry? = run.entries.filter { $0.index <= index && $0.timeLabel != nil }.last
         for entry in run.entries.lazy.prefix(while: { $0.index <= index }) {
             defer { previousTerm = entry.term }
             guard entry.index > last.index else { continue }
@@ -55,9 +59,19 @@ package final class ReplayedState {
                 throw .unreachable("the archive has two different entries \(last.index), so it mixes two histories")
             }
             batch.append(entry)
-            if batch.count == Self.batchEntries { try apply(exchange(&batch, with: [])) }
+            let time: UnixTime? = entry.index == lastLabel?.index ? entry.timeLabel : nil
+            if batch.count == Self.batchEntries || time != nil { try apply(exchange(&batch, with: [])) }
+            if let time { label = (time, try Self.clock(of: engine)) }
         }
         try apply(batch)
+    }
+
+    private static func clock(of engine: Engine) throws(ArchiveError) -> ClusterTime {
+        do throws(StorageError) {
+            return try engine.view().clusterTime()
+        } catch {
+            throw .scratch(error)
+        }
     }
 
     private func apply(_ entries: [Entry]) throws(ArchiveError) {
@@ -100,6 +114,15 @@ package final class ReplayedState {
 
     /// Reads the state as a backup, so that whatever works with a backup file works with any point of an archive.
     package func backupReader() throws(BackupError) -> BackupReader {
+        let clock: ClusterTime
+        do throws(StorageError) {
+            clock = try engine.view().clusterTime()
+        } catch {
+            throw .storage(error)
+        }
+        // The clock of an idle cluster goes on without labels.
+        let time: UnixTime = label.time.adding(.seconds(clock.duration(since: label.clock).seconds))
+        let header = BackupHeader(clusterID: cluster, time: time, isStale: false)
         let stream = BackupStream(
             engine.snapshotReader(), header, term: last.term, transfer: 1,
             chunkBytes: WireLimits.targetSnapshotChunkBytes, compresses: false)

@@ -59,11 +59,12 @@ package struct BackupRestoration {
     ///   - time: the current time.
     ///   - floor: the new cluster's log starts above this index.
     ///   - newest: the highest index that the old cluster is known to have used, if that is beyond the backup.
+    ///   - wasArchived: whether the backup comes from an archive, which its state may be too early to show.
     ///   - predecessor: the cluster whose members are to retire; nil for an unrelated id.
     ///   - open: opens the backup from its beginning.
     /// - Throws: ``BackupError``. Damage is found before any directory is touched.
     package func run(
-        at time: UnixTime, above floor: LogIndex = 0, after newest: LogIndex = 0,
+        at time: UnixTime, above floor: LogIndex = 0, after newest: LogIndex = 0, wasArchived: Bool = false,
         succeeding predecessor: ClusterID? = nil,
         using generator: inout some RandomNumberGenerator, opening open: () throws(BackupError) -> BackupReader
     ) throws(BackupError) -> Outcome {
@@ -89,7 +90,9 @@ package struct BackupRestoration {
             }
             let configuration = Configuration(clusterID: clusterID, members: members, level: former.level)
             for (number, store) in stores.enumerated() {
-                try fill(store, configuration, after: index, pass: number + 1, opening: open)
+                try fill(
+                    store, configuration, after: index, at: time, wasArchived: wasArchived, pass: number + 1,
+                    opening: open)
             }
             for store in stores { try store.finish() }
             return Outcome(
@@ -99,8 +102,8 @@ package struct BackupRestoration {
         }
     }
 
-    /// Fails as ``run(at:above:after:succeeding:using:opening:)`` would on a directory that is in use, for callers
-    /// that have much to do before it. Changes nothing.
+    /// Fails as ``run(at:above:after:wasArchived:succeeding:using:opening:)`` would on a directory that is in use, for
+    /// callers that have much to do before it. Changes nothing.
     package func checkDirectories() throws(StorageError) {
         let directories = places.flatMap { [$0.logDirectory, $0.tableDirectory] }
         var existing: [String] = []
@@ -144,8 +147,8 @@ package struct BackupRestoration {
     }
 
     private func fill(
-        _ store: UnfinishedStore, _ configuration: Configuration, after index: LogIndex, pass: Int,
-        opening open: () throws(BackupError) -> BackupReader
+        _ store: UnfinishedStore, _ configuration: Configuration, after index: LogIndex, at time: UnixTime,
+        wasArchived: Bool, pass: Int, opening open: () throws(BackupError) -> BackupReader
     ) throws(StorageError) {
         let engine = try Engine.open(
             directory: store.tableDirectory, fileSystem: fileSystem, options: engineOptions)
@@ -166,7 +169,8 @@ package struct BackupRestoration {
             directory: store.logDirectory, fileSystem: fileSystem, options: logOptions)
         // The tables' term must not be later than the node's current term.
         guard try log.saveIfThereIsRoom(HardState(term: term)) else { throw .full(path: store.logDirectory) }
-        try Succession.begin(configuration, after: FlushedPosition(index: index, term: term), engine, log)
+        let position = FlushedPosition(index: index, term: term)
+        try Succession.begin(configuration, after: position, at: time, wasArchived: wasArchived, engine, log)
         try log.close()
     }
 }

@@ -151,7 +151,7 @@ package final class StoreRecovery {
         let configuration = Configuration(
             clusterID: clusterID, members: [own], level: configuration.level)
         let position = FlushedPosition(index: index, term: recovered.state.hardState.term)
-        try Succession.begin(configuration, after: position, recovered.engine, recovered.log)
+        try Succession.begin(configuration, after: position, at: time, recovered.engine, recovered.log)
         try recovered.log.close()
         try store.finish()
         return index

@@ -16,7 +16,7 @@ package enum Succession {
     /// while clusters created at different times stay in order.
     private static let spread = UInt64(WireLimits.minRestoreLeap)
     /// The minimum jump if the clock is wrong, and the maximum random amount added to that jump.
-    private static let minLeap: UInt64 = 1 << 32
+    private static let minLeap: UInt64 = WireLimits.minRestoredIndex.rawValue
     /// Indexes kept free for later successions, even if the clock is decades ahead.
     private static let reserve: UInt64 = 1 << 44
     /// The highest floor that an operator may request for new versions.
@@ -59,9 +59,11 @@ package enum Succession {
     ///
     /// After a crash the store is either unchanged, or the next recovery resets its log.
     static func begin(
-        _ configuration: Configuration, after position: FlushedPosition, _ engine: Engine, _ log: LogStore
+        _ configuration: Configuration, after position: FlushedPosition, at time: UnixTime, wasArchived: Bool = false,
+        _ engine: Engine, _ log: LogStore
     ) throws(StorageError) {
-        try engine.beginAnew(after: position, configuration: configuration.encoded())
+        try engine.beginAnew(
+            after: position, configuration: configuration.encoded(), at: time, wasArchived: wasArchived)
         try log.reset(toFollow: position.index, term: position.term)
     }
 }

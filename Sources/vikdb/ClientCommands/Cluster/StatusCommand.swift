@@ -82,7 +82,14 @@ struct StatusCommand: RemoteCommand {
     ///
     /// - Parameter isCurrent: false if the node knows no leader, and so may have missed reports of the archiver.
     private func printArchive(_ db: VikClient, isCurrent: Bool) async throws {
-        guard let archive = try? await db.withTimeout(.zero).archiveStatus() else { return }
+        let state = try? await db.withTimeout(.zero).archiveState()
+        if let seconds = state?.unarchivedSeconds {
+            // Scripts wait for a line that begins with "archive".
+            try StandardOutput.write(
+                line: "no archiver has reported since this cluster was restored or recovered, \(seconds) s ago: start "
+                    + "vikdb backup -follow, or send DELETE /cluster/archive if it needs none")
+        }
+        guard let archive = state?.status else { return }
         guard archive.version > 0 else {
             return try StandardOutput.write(line: "archive has lost files; read the log of vikdb backup -follow")
         }

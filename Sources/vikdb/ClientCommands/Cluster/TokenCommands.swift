@@ -24,8 +24,8 @@ struct TokenCommands: RemoteCommand {
               vikdb token self                        shows your access token's rights
 
             Rights are read:PREFIX, write:PREFIX, history:PREFIX, metrics, backup and admin, as in -allow \
-            read:config/,write:jobs/. An empty prefix means all keys. The right history includes read, but the right \
-            write does not. Percent-encode "," and "%" in a prefix.
+            read:config/,write:jobs/. For all keys, write read-all, write-all or history-all. The right history \
+            includes read, but the right write does not. Percent-encode "," and "%" in a prefix.
 
             With -output json, list and self print one JSON object per access token.
 
@@ -85,6 +85,7 @@ struct TokenCommands: RemoteCommand {
         guard !allow.contains(where: { $0.allSatisfy(\.isWhitespace) }) else {
             throw ValidationError("-allow is empty")
         }
+        _ = try rights()
         switch action {
         case .create, .update, .delete, .rotate:
             guard Token.isValid(name: (value ?? "").utf8) else {
@@ -99,12 +100,17 @@ struct TokenCommands: RemoteCommand {
         }
     }
 
+    /// As the API spells them.
+    private func rights() throws -> [String] {
+        // Spaces after commas are common, and a prefix can have its own as %20.
+        try allow.flatMap { $0.fields(separatedBy: ",") }.filter { !$0.isEmpty }.map {
+            try RightWords.right(for: String($0[...].trimmed))
+        }
+    }
+
     func run(_ db: VikClient) async throws {
         let name = value ?? ""
-        // Spaces after commas are common, and a prefix can have its own as %20.
-        let rights = allow.flatMap { $0.fields(separatedBy: ",") }.filter { !$0.isEmpty }.map {
-            String($0[...].trimmed)
-        }
+        let rights: [String] = try rights()
         switch action {
         case .create:
             if let secretFile {
@@ -188,10 +194,11 @@ struct TokenCommands: RemoteCommand {
         let since = since.map(text)
         guard !format.isJSON else {
             let line = Line(
-                name: token.name, allow: token.rights, rotating: token.isRotating, lastUsed: times, trackedSince: since)
+                name: token.name, allow: token.rights.map(RightWords.word), rotating: token.isRotating,
+                lastUsed: times, trackedSince: since)
             return try StandardOutput.write(line: line.jsonLine())
         }
-        var columns = [token.name, token.rights.joined(separator: ",")]
+        var columns = [token.name, RightWords.text(of: token.rights)]
         if token.isRotating || times != nil { columns.append(token.isRotating ? "rotating" : "") }
         let labels = token.isRotating ? ["old secret ", "new secret "] : [""]
         for (label, time) in zip(labels, times ?? []) {

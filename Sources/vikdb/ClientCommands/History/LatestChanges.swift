@@ -41,7 +41,7 @@ struct LatestChanges {
     private static let maxReadBytes: Int = 256 << 20
     private static let bytesPerChange: Int = 256
     /// Each version of a range delete but the last has this many keys.
-    private static let keysPerRangeDelete: Int = 1_000
+    static let keysPerRangeDelete: Int = 1_000
     /// Those versions follow each other at once, unless a request had to be retried.
     private static let maxTimeBetweenParts: Duration = .seconds(10)
 
@@ -97,13 +97,13 @@ struct LatestChanges {
     /// *full*: they delete exactly ``keysPerRangeDelete`` keys. The search itself does not advance.
     ///
     /// - Parameter change: the change that ``next(readsFurther:)`` has just returned.
-    /// - Returns: the first earlier part, and the number of keys in all of them; nil unless one of them, or the change,
-    ///   is full.
-    func earlierPartsOfDelete(endingWith change: Change) async -> (first: UInt64, keys: Int)? {
+    /// - Returns: the versions of the earlier parts, and the number of their keys; nil unless one of them, or the
+    ///   change, is full.
+    func earlierPartsOfDelete(endingWith change: Change) async -> (versions: [UInt64], keys: Int)? {
         var search = self
         var laterTime = change.firstWrite.time ?? .distantFuture
         var hasFullPart = change.differences.count == Self.keysPerRangeDelete
-        var firstPart: UInt64?
+        var parts: [UInt64] = []
         var keyCount = 0
         while let (version, candidate) = await search.nextCandidate() {
             guard let time = candidate.time else { break }
@@ -114,15 +114,15 @@ struct LatestChanges {
             let isFull = candidate.deletes == Self.keysPerRangeDelete
             // The first part seems shorter if the delete began outside the selected keys.
             if isFull || gapSeconds <= Self.burstSeconds {
-                firstPart = version
+                parts.append(version)
                 keyCount += candidate.deletes
             }
             guard isFull else { break }
             hasFullPart = true
             laterTime = time
         }
-        guard hasFullPart, let firstPart else { return nil }
-        return (firstPart, keyCount)
+        guard hasFullPart, !parts.isEmpty else { return nil }
+        return (parts, keyCount)
     }
 
     /// Follows changes back until there is a pause, since an import or a shell's loop takes many versions. The search

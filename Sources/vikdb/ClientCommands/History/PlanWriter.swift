@@ -1,7 +1,7 @@
 import VikClient
 import VikWire
 
-/// Writes the steps of an undo or a sync, each only if its key is still as the plan found it.
+/// Writes the steps of an undo, a sync or a delete, each only if its key is still as the plan found it.
 ///
 /// Callers try a whole plan with ``writeWhole(_:)``, and fall back on ``batches(of:maxKeys:)``.
 struct PlanWriter: Sendable {
@@ -151,4 +151,7 @@ struct PlanWriter: Sendable {
 extension VikError {
     /// A proxy may have a lower limit than the nodes.
     var isSizeRejection: Bool { code == .tooLarge || (foreignStatus == 413 && outcome == .notApplied) }
+
+    /// Whether a single key or value is too large, so that a smaller request would not help.
+    var isAboutOneKey: Bool { limit == "-max-key-bytes" || limit == "-max-value-bytes" }
 }

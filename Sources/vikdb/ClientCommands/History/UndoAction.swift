@@ -12,6 +12,8 @@ enum UndoAction: CaseIterable {
     case delete
     /// The key was permanent, and may be a live lock or session now. Only a person can tell.
     case claimed
+    /// Another write has followed the one that is taken back.
+    case changed
     /// An undo must neither bring back a lock or session that has ended, nor remove one that is in use.
     case skip
 
@@ -32,10 +34,10 @@ enum UndoAction: CaseIterable {
 
     init(_ difference: VikClient.Difference) { self.init(from: difference.before, to: difference.after) }
 
-    var writes: Bool { self != .claimed && self != .skip }
+    var writes: Bool { self == .restore || self == .revert || self == .delete }
 
     /// In lists of keys, which programs read.
-    var name: String { writes ? "\(self)" : "skip" }
+    var name: String { writes ? "\(self)" : self == .changed ? "conflict" : "skip" }
 }
 
 extension VikBytes {

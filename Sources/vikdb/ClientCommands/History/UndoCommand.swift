@@ -7,11 +7,11 @@ import VikCommandLine
 /// `vikdb undo`: gives keys the values that they had at an earlier point.
 struct UndoCommand: RemoteCommand {
     static let configuration = CommandConfiguration(
-        commandName: "undo", abstract: "Takes back the latest change to a key or prefix, or all since a point.",
+        commandName: "undo", abstract: "Takes back one change to a key or prefix, or all since a point.",
         discussion: """
               vikdb undo -prefix config/
               vikdb undo -prefix config/ -since 5m
-              vikdb undo config/db -since 4711
+              vikdb undo -prefix config/ -versions 4711
 
             The command shows its plan and asks. It then writes the earlier values as new versions, and deletes the \
             keys that were created since.
@@ -20,7 +20,9 @@ struct UndoCommand: RemoteCommand {
             removes one. If that keeps it from restoring a permanent key, the exit status is 5. docs/history.md has \
             the exact rules.
 
-            A key that changes after the plan was made is left alone, and the exit status is then 2.
+            -since also takes back what others have written. -versions takes back only those writes, and leaves a key \
+            alone that has changed since. So does every undo with a key that changes after the plan was made. The exit \
+            status is then 2.
 
             Before it writes, the command saves the old and new values in a file, and prints the path of that record. \
             Pass the path to -resume to finish an interrupted undo, or to -revert to take an undo back.
@@ -38,13 +40,21 @@ struct UndoCommand: RemoteCommand {
         transform: FlagValues.point)
     var since: VikClient.Point?
 
+    @Option(
+        name: .both("versions"),
+        help: .value("list", "Take back only these versions, such as 4711, 4711-4720 or 4711,4715."),
+        transform: VersionList.parse)
+    var versions: VersionList?
+
     @Option(name: .both("resume"), help: .value("record", "Finish an interrupted undo."), completion: .file())
     var resumed: String?
 
     @Option(name: .both("revert"), help: .value("record", "Take back what an undo has written."), completion: .file())
     var reverted: String?
 
-    @Flag(name: .both("yes"), help: "Do not ask. Required without a terminal; needs -since, -resume or -revert.")
+    @Flag(
+        name: .both("yes"),
+        help: "Do not ask. Required without a terminal; needs -since, -versions, -resume or -revert.")
     var isConfirmed: Bool = false
 
     @Flag(name: .both("dry-run"), help: "List every key of the plan, but change nothing.")
@@ -55,6 +65,8 @@ struct UndoCommand: RemoteCommand {
     /// Whether the keys come from the record of an earlier undo, instead of from history.
     private var usesRecord: Bool { resumed != nil || reverted != nil }
 
+    private var isForLatestChange: Bool { since == nil && versions == nil && !usesRecord }
+
     mutating func validate() throws {
         if isAll {
             guard !selection.hasKeys else { throw ValidationError("expected only one of a key, -prefix and -all") }
@@ -64,14 +76,17 @@ struct UndoCommand: RemoteCommand {
         }
         guard usesRecord else {
             try selection.requireKeys()
-            if isConfirmed, since == nil {
-                throw ValidationError("-yes needs -since, because the latest change may be someone else's by now")
+            if since != nil, versions != nil { throw ValidationError("expected only one of -since and -versions") }
+            if isConfirmed, isForLatestChange {
+                throw ValidationError(
+                    "-yes needs -since or -versions, because the latest change may be someone else's by now")
             }
             return
         }
         let namesTwoRecords = resumed != nil && reverted != nil
-        if namesTwoRecords || selection.hasKeys || since != nil {
-            throw ValidationError("expected only one of -resume and -revert, and no key, -prefix or -since with it")
+        if namesTwoRecords || selection.hasKeys || since != nil || versions != nil {
+            throw ValidationError(
+                "expected only one of -resume and -revert, and no key, -prefix, -since or -versions with it")
         }
     }
 
@@ -90,6 +105,8 @@ struct UndoCommand: RemoteCommand {
         let plan =
             if let since {
                 try await planner.plan(since: since)
+            } else if let versions {
+                try await planner.plan(versions: versions)
             } else {
                 try await planner.planForLatestChange(records: records)
             }
@@ -99,6 +116,11 @@ struct UndoCommand: RemoteCommand {
                 "\(UndoOutput.keys(count)) with a permanent value then will expire. The plan has commands to restore "
                     + "up to \(UndoPlan.examplesPerAction) at a time",
                 status: ClusterStatus.rejected)
+        }
+        guard plan.changedCount == 0 else {
+            throw CommandFailure(
+                "left alone \(UndoOutput.keys(plan.changedCount)) that a later write has changed; vikdb history shows "
+                    + "whose", status: ClusterStatus.conditionFailed)
         }
     }
 
@@ -176,8 +198,9 @@ struct UndoCommand: RemoteCommand {
 
     private func confirm(_ plan: UndoPlan, _ output: UndoOutput) throws(CommandFailure) {
         guard Confirmation.canAsk else {
-            let isLatestChange = since == nil && !usesRecord
-            let advice = isLatestChange ? "run \(try output.command(since: plan.since)) -yes" : "confirm with -yes"
+            let advice: String =
+                isForLatestChange
+                ? "run \(try output.command(for: VersionList([plan.since + 1]))) -yes" : "confirm with -yes"
             throw CommandFailure("nothing was changed: without a terminal, \(advice)", status: EX_USAGE)
         }
         try Confirmation.require("Undo the changes to \(UndoOutput.keys(plan.writeCount))?")

@@ -41,10 +41,10 @@ final class UndoOutput {
         "vikdb undo \(flag) \(record.path.shellQuoted)" + connection
     }
 
-    /// The command that returns the selected keys to a version.
-    func command(since version: UInt64) throws(CommandFailure) -> String {
+    /// The command that takes back what these versions did to the selected keys.
+    func command(for versions: VersionList) throws(CommandFailure) -> String {
         let keys: String = selection.prefix == "" ? "-all" : try selection.shellArguments()
-        return "vikdb undo \(keys) -since \(version)" + connection
+        return "vikdb undo \(keys) -versions \(versions)" + connection
     }
 
     /// Says how to go on after an interruption, unless the user has already seen the path of the record.
@@ -86,7 +86,8 @@ final class UndoOutput {
         let written = record?.journal.writtenCount ?? 0
         let summary = Summary(
             since: plan.since, index: plan.index, skipped: plan.skipCount, written: written,
-            conflicts: record?.journal.conflictCount ?? 0, record: written > 0 ? record?.path : nil)
+            conflicts: plan.changedCount + (record?.journal.conflictCount ?? 0),
+            record: written > 0 ? record?.path : nil)
         try StandardOutput.write(line: summary.jsonLine())
     }
 
@@ -102,6 +103,7 @@ final class UndoOutput {
                 case .delete: "delete \(Self.keys(count)), created since"
                 case .claimed:
                     "leave \(Self.keys(count)), permanent then, but perhaps a lock or session now. If not, run its command"
+                case .changed: "leave \(Self.keys(count)), changed again by a later write"
                 case .skip: "skip \(Self.keys(count)) with a lease or a time to live, then or now"
                 }
             lines.append("  " + Terminal.bold(title))
@@ -132,17 +134,17 @@ final class UndoOutput {
         try say([Terminal.bold(heading)] + named)
     }
 
-    /// Prints changes, each with the command that returns to the version before it.
+    /// Prints changes, each with the command that takes it back.
     func list(_ changes: [LatestChanges.Change], under heading: String) throws(CommandFailure) {
         guard !changes.isEmpty else { return }
-        var lines = ["\(heading) Each command takes back that change and all later ones:"]
+        var lines = ["\(heading) Each command takes back only its own change:"]
         for change in changes {
             let first = change.firstWrite
             let verb = first.value == nil ? "deleted" : first.isTouch ? "set a TTL on" : "put"
             let otherCount = change.undoable.count - 1
             let others = otherCount > 0 ? " and \(Self.keys(otherCount)) more" : ""
             lines.append("  \(first.origin): \(verb) \(selection.text(of: first.key))\(others)")
-            lines.append("    " + (try command(since: change.version - 1)))
+            lines.append("    " + (try command(for: VersionList([change.version]))))
         }
         try say(lines)
     }

@@ -22,7 +22,8 @@ struct UndoPlan {
 
     /// The number of keys to write.
     var writeCount: Int { counts.filter(\.key.writes).values.reduce(0, +) }
-    var skipCount: Int { counts.values.reduce(0, +) - writeCount }
+    var changedCount: Int { counts[.changed, default: 0] }
+    var skipCount: Int { counts.values.reduce(0, +) - writeCount - changedCount }
 
     /// Counts a key, and stores its step unless the key is skipped.
     ///

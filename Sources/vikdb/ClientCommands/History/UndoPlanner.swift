@@ -64,22 +64,76 @@ struct UndoPlanner {
     }
 
     /// Adds a step for each key, and reports the keys that will not be reported when they are written.
-    private func add(_ differences: [VikClient.Difference], to plan: inout UndoPlan) throws {
+    ///
+    /// - Parameter since: where the differences begin, unless the plan does too.
+    private func add(
+        _ differences: [VikClient.Difference], since: UInt64? = nil, to plan: inout UndoPlan,
+        hasChanged: (VikBytes) -> Bool = { _ in false }
+    ) throws {
         var listed: [(key: VikBytes, name: String)] = []
         for difference in differences {
-            let action = UndoAction(difference)
-            let since = plan.since
-            try plan.add(UndoStep(difference), action, example: example(of: difference, since: since))
+            var action = UndoAction(difference)
+            if action != .skip, hasChanged(difference.key) { action = .changed }
+            let since = since ?? plan.since
+            try plan.add(UndoStep(difference), action, example: example(of: difference, action, since: since))
             if isDryRun || !action.writes { listed.append((difference.key, action.name)) }
         }
         try output.report(listed, asText: isDryRun)
         StandardError.writeProgress("vikdb undo: planning, \(UndoOutput.keys(plan.writeCount))")
     }
 
-    private func example(of difference: VikClient.Difference, since: UInt64) -> String {
+    private func example(of difference: VikClient.Difference, _ action: UndoAction, since: UInt64) -> String {
         let line = "\(selection.text(of: difference.key))  " + Terminal.dim("(\(difference.after.origin))")
-        guard UndoAction(difference) == .claimed else { return line }
+        guard action == .claimed else { return line }
         return line + "\n      " + output.command(restoring: difference.after, to: since)
+    }
+
+    // MARK: Some versions
+
+    /// Plans to take back what these versions did to the selected keys, and no other write.
+    func plan(versions: VersionList) async throws -> UndoPlan {
+        var plan = try UndoPlan(keepsSteps: !isDryRun)
+        plan.since = versions.first - 1
+        plan.index = try await selection.firstPage(db).index
+        guard versions.last <= plan.index else {
+            throw CommandFailure(
+                "version \(versions.last) does not exist yet; check -endpoints", status: ClusterStatus.rejected)
+        }
+        let present: VikClient.Point = .version(plan.index)
+        let fates: [VikBytes: ChosenWrites.Fate] = try await fates(of: versions, at: present)
+        var pages = try selection.differences(db, since: .version(plan.since)).until(present).makeAsyncIterator()
+        while let page = try await pages.nextPage() {
+            let start: ChosenWrites.Fate = .returns(to: plan.since)
+            let own: [VikClient.Difference] = page.items.filter { [start, .changed].contains(fates[$0.key]) }
+            try add(own, to: &plan) { fates[$0] == .changed }
+        }
+        // Another version has written these keys in between, so each has a starting point of its own.
+        for (key, fate) in fates {
+            guard case .returns(let version) = fate, version != plan.since else { continue }
+            let scan = selection.withLifetimes(db.differences(of: key, since: .version(version))).until(present)
+            for try await difference in scan { try add([difference], since: version, to: &plan) }
+        }
+        if plan.counts.isEmpty {
+            try await requireKeyRatherThanFolder()
+            try output.say(["Nothing to undo: no key differs because of -versions \(versions)."])
+        } else {
+            try output.show(plan, under: ["Plan to take back -versions \(versions):"])
+        }
+        return plan
+    }
+
+    private func fates(of versions: VersionList, at present: VikClient.Point) async throws
+        -> [VikBytes: ChosenWrites.Fate]
+    {
+        var writes = ChosenWrites(versions)
+        let last: VikClient.Point = .version(versions.last)
+        for try await write in try selection.revisions(db, since: .version(versions.first - 1)).until(last).keysOnly() {
+            writes.note(writeOf: write.key, at: write.index)
+        }
+        for try await difference in try selection.differences(db, since: last).until(present).keysOnly() {
+            writes.noteLaterChange(of: difference.key)
+        }
+        return writes.fates
     }
 
     // MARK: The latest change
@@ -133,9 +187,8 @@ struct UndoPlanner {
             remark = "That change was itself an undo. To take back all of it: " + output.command("-revert", record)
         } else if isDelete, let parts = await search.earlierPartsOfDelete(endingWith: change) {
             let total = UndoOutput.keys(parts.keys + change.differences.count)
-            let command = try output.command(since: parts.first - 1)
-            remark =
-                "That change seems to end a delete of \(total). To take back all changes since it began: " + command
+            let command = try output.command(for: VersionList(parts.versions + [change.version]))
+            remark = "That change seems to end a delete of \(total). To take back all of it: " + command
         } else {
             let time = latest.time ?? .distantFuture
             let series = await search.series(endingWith: change)
@@ -147,7 +200,7 @@ struct UndoPlanner {
             try output.list(close, under: "These are some of the changes just before the latest one.")
             if await restoresEarlierValue(change) { remark = "That change restored an earlier value, as an undo does." }
             if series.count > Self.listedChanges {
-                let command = try output.command(since: series.first - 1)
+                let command = try output.command(for: VersionList([series.first...change.version]))
                 remark =
                     series.isWhole
                     ? "That is the last of \(series.count) changes without a pause. To take back all of them: "

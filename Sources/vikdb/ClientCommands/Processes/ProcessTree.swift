@@ -16,6 +16,13 @@ struct ProcessTree {
         var isZombie: Bool { state == "Z" }
         var isSuspended: Bool { state == "T" }
 
+        /// As it does under `nohup`.
+        var ignoresHangup: Bool {
+            let status: Data = FileManager.default.contents(atPath: "/proc/\(id)/status") ?? Data()
+            let mask: Substring? = String(decoding: status, as: UTF8.self).firstMatch(of: /\nSigIgn:\s*(\w+)/)?.1
+            return mask.flatMap { UInt128($0, radix: 16) }.map { $0 >> (SIGHUP - 1) & 1 == 1 } ?? false
+        }
+
         fileprivate init?(id: pid_t) {
             guard let line = FileManager.default.contents(atPath: "/proc/\(id)/stat"),
                 let start = line.firstIndex(of: UInt8(ascii: "(")), let end = line.lastIndex(of: UInt8(ascii: ")")),

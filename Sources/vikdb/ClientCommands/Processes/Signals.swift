@@ -44,7 +44,7 @@ package enum Signals {
         guard isStarted else { throw CommandFailure("cannot start a thread", status: EX_OSERR) }
     }
 
-    private static func isIgnored(_ number: Int32) -> Bool {
+    static func isIgnored(_ number: Int32) -> Bool {
         var action = sigaction()
         sigaction(number, nil, &action)
         return unsafeBitCast(action.__sigaction_handler.sa_handler, to: Int.self)

@@ -55,7 +55,7 @@ final class SupervisedCommand: Sendable {
 
     func send(_ request: SupervisorLink.Request) { link.send(request) }
 
-    /// Waits until the command has ended, with its descendants unless it exited normally.
+    /// Waits until the command has ended, with its descendants, except those that a normal exit leaves detached.
     ///
     /// - Parameter tick: called many times a second meanwhile.
     func wait(tick: @escaping @Sendable () -> Void) async -> SupervisorLink.Report {

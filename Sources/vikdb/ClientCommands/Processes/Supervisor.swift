@@ -25,6 +25,8 @@ package struct Supervisor {
     private static let interruptTime: Int64 = 1_000_000_000
     /// In nanoseconds. A longer wait for remaining processes is reported.
     private static let quietTime: Int64 = 5_000_000_000
+    /// In nanoseconds. While background processes keep the lock, they are looked at this often.
+    private static let scanInterval: Int64 = 500_000_000
 
     private let link: SupervisorLink
     /// In a terminal the command stays in the group of `vikdb lock`, because only one group can be in the foreground.
@@ -43,6 +45,7 @@ package struct Supervisor {
     private var interruptedAt: Int64?
     private var terminated: Set<pid_t> = []
     private var hasReportedWait = false
+    private var nextScan: Int64 = 0
 
     /// - Parameter arguments: the link's descriptor, the number of the command's arguments, and "terminal" if there is
     ///   one.
@@ -96,7 +99,10 @@ package struct Supervisor {
         receiveRequests()
         guard reap() else { return false }
         let now = SupervisorLink.Deadlines.now
-        if let endTime, isNormalExit(at: endTime) { return now - endTime < Self.signalLatency }
+        if let endTime, isNormalExit(at: endTime) {
+            if now - endTime < Self.signalLatency { return true }
+            if now < deadlines.terminate { return awaitsBackgroundProcesses(at: now) }
+        }
         if now >= deadlines.kill {
             report.hasExpired = true
             killAll()
@@ -108,6 +114,42 @@ package struct Supervisor {
         }
         if let endTime { stopRemainingProcesses(after: now - endTime) }
         return true
+    }
+
+    /// Whether the command has left processes that are part of its work, as in `worker &`.
+    private mutating func awaitsBackgroundProcesses(at now: Int64) -> Bool {
+        guard now >= nextScan else { return true }
+        nextScan = now + Self.scanInterval
+        var processes = remainingProcesses()
+        // One scan can miss a process whose parent exits meanwhile.
+        if processes.working.isEmpty { processes = remainingProcesses() }
+        // If /proc shows none of them, they may be at work too.
+        guard processes.working.isEmpty, !processes.detached.isEmpty else {
+            guard !hasReportedWait, reap() else { return true }
+            hasReportedWait = true
+            StandardError.write(
+                line: "vikdb lock: the command has ended; \(Self.waitingText(for: processes.working)). To leave a "
+                    + "process running without the lock, start it with setsid")
+            return true
+        }
+        StandardError.write(line: "vikdb lock: leaving the detached \(processes.detached.text) to run without the lock")
+        return false
+    }
+
+    private func remainingProcesses() -> (working: [ProcessTree.Member], detached: [ProcessTree.Member]) {
+        // If `vikdb lock` itself runs under `nohup`, every process inherits that.
+        let showsNohup: Bool = !Signals.isIgnored(SIGHUP)
+        var detached: Set<pid_t> = []
+        let running: [ProcessTree.Member] = ProcessTree().members.filter { !$0.isZombie }
+        for member in running {
+            let hasLeft: Bool = member.session != foreground.session || (showsNohup && member.ignoresHangup)
+            if hasLeft || detached.contains(member.parent) { detached.insert(member.id) }
+        }
+        return (running.filter { !detached.contains($0.id) }, running.filter { detached.contains($0.id) })
+    }
+
+    private static func waitingText(for running: [ProcessTree.Member]) -> String {
+        "keeping the lock until \(running.isEmpty ? "its processes" : running.text) exit\(running.count == 1 ? "s" : "")"
     }
 
     private func isNormalExit(at time: Int64) -> Bool {
@@ -201,9 +243,7 @@ package struct Supervisor {
         guard time >= Self.quietTime, !hasReportedWait, !report.hasExpired else { return }
         hasReportedWait = true
         let running = ProcessTree().members.filter { !$0.isZombie }
-        StandardError.write(
-            line: "vikdb lock: keeping the lock until \(running.isEmpty ? "its processes" : running.text) exit"
-                + (running.count == 1 ? "s" : ""))
+        StandardError.write(line: "vikdb lock: " + Self.waitingText(for: running))
     }
 
     private mutating func killAll() {
@@ -212,6 +252,10 @@ package struct Supervisor {
         // Others may be hidden, or just exiting.
         let end = SupervisorLink.Deadlines.now + Self.interruptTime
         while survivors.isEmpty, reap(), SupervisorLink.Deadlines.now < end { _ = ProcessTree.killAll() }
+        // Otherwise `vikdb lock` has died, and there was no time to wait.
+        if stopSignal != SIGKILL {
+            StandardError.write(line: "vikdb lock: the command did not stop in time, and was killed with SIGKILL")
+        }
         guard reap() else { return }
         report.hasSurvivors = true
         let names = survivors.isEmpty ? "processes that /proc does not show" : survivors.text

@@ -3,6 +3,8 @@ import FoundationEssentials
 import Glibc
 import VikClient
 import VikCommandLine
+import VikPlatform
+import VikWire
 
 /// `vikdb register`: keeps a key for as long as it runs and a service is healthy.
 struct RegisterCommand: RemoteCommand {
@@ -60,6 +62,12 @@ struct RegisterCommand: RemoteCommand {
         if interval != nil, check == nil { throw ValidationError("-every needs -check") }
         // As after an unset variable. It would always succeed.
         if check?.allSatisfy(\.isWhitespace) == true { throw ValidationError("-check is empty") }
+        // Whoever connected to it would reach their own machine.
+        if let address = try? HostPort.parse(String(value[...].trimmed), forListening: true),
+            address.host.isEmpty || address.isUnspecified
+        {
+            throw ValidationError("\(address) names no machine; give the address at which others reach the service")
+        }
     }
 
     func run(_ db: VikClient) async throws {

@@ -4,13 +4,9 @@ import NIOCore
 import VikClient
 import VikWire
 
-/// A folder as one JSON object from keys to their text, as `vikdb scan -object` and `GET /raw/PREFIX/` write it.
+/// A folder as one JSON object from keys to their text, as `vikdb scan -object` writes it.
 package struct FolderFile {
-    private struct Malformed: JSONFailure {
-        let message: String
-
-        static func malformed(_ message: String) -> Malformed { Malformed(message: message) }
-    }
+    private typealias Malformed = MalformedKeys
 
     /// The whole file is checked before anything is written, so it must fit in memory.
     package static let maxBytes: Int = 256 << 20
@@ -19,46 +15,46 @@ package struct FolderFile {
     /// In the order of the file.
     package private(set) var pairs: [(key: [UInt8], value: [UInt8])] = []
 
-    /// Whether a text that begins like this is such a file; nil if more of it is needed to tell. Its keys have a slash,
-    /// which no field of any other input has.
-    package static func isOne(start: some Sequence<UInt8>) -> Bool? {
-        // This leaves out white space, any byte order mark, and the zeros of UTF-16.
-        var visible = start.lazy.filter { (UInt8(ascii: "!")...UInt8(ascii: "~")).contains($0) }.makeIterator()
-        for expected in #"{""#.utf8 {
-            guard let byte = visible.next() else { return nil }
-            guard byte == expected else { return false }
-        }
-        while let byte = visible.next() {
-            if byte == UInt8(ascii: "/") || byte == UInt8(ascii: "\\") { return true }
-            if byte == UInt8(ascii: "\"") { return false }
-        }
-        return nil
-    }
+    /// Whether it is on one line, as `GET /raw/PREFIX/` returns it.
+    private var isCompact: Bool = false
 
     /// - Parameter prefix: the folder that all keys must be in; nil for any folder.
     /// - Throws: a failure that names the key, but never shows a value.
     package init(_ contents: [UInt8], path: String, in prefix: Data?) throws(CommandFailure) {
-        guard let text = Self.utf8(of: contents) else {
-            throw CommandFailure("\(path) is not valid text: save it as UTF-8", status: ClusterStatus.rejected)
-        }
+        let text: [UInt8] = try SavedKeys.utf8(of: contents, path: path)
         var parser = JSONParser<Malformed>()
         do {
             try readPairs(text.span, &parser, in: prefix)
         } catch {
+            if let form = Self.otherForm(of: text) {
+                throw CommandFailure(
+                    "\(path) is \(form), and not one object from keys to values; vikdb import reads it",
+                    status: ClusterStatus.rejected)
+            }
             let line: Int = text.prefix(parser.offset).count { $0 == UInt8(ascii: "\n") } + 1
-            let cause: String = error.message.replacing("the JSON body is invalid: ", with: "")
-                .replacing(/\sat offset \d+/, with: "").replacing("the body", with: "the file")
-            throw CommandFailure("\(path), line \(line): \(cause); nothing was written", status: ClusterStatus.rejected)
+            throw CommandFailure(
+                "\(path), line \(line): \(error.message); nothing was written", status: ClusterStatus.rejected)
+        }
+        isCompact = text.starts(with: #"{""#.utf8) && !text.dropLast().contains(UInt8(ascii: "\n"))
+    }
+
+    private static func otherForm(of text: [UInt8]) -> String? {
+        switch SavedKeys(start: text) {
+        case .array: "an array, as from consul kv export"
+        case .etcd: "an export of etcd"
+        case .records where ImportRecord.name(in: text.prefix { $0 != UInt8(ascii: "}") }) != nil:
+            "JSON Lines, as from the web UI, vikdb export or scan -output json"
+        case .records, .folder, nil: nil
         }
     }
 
-    /// Unlike ``SavedText``, this keeps a byte order mark that is part of a value.
-    private static func utf8(of contents: [UInt8]) -> [UInt8]? {
-        if contents.starts(with: [0xFF, 0xFE]) || contents.starts(with: [0xFE, 0xFF]) {
-            return String(bytes: contents, encoding: .utf16).map { Array($0.utf8) }
-        }
-        guard (try? UTF8Span(validating: contents.span)) != nil else { return nil }
-        return Array(contents.trimmingPrefix("\u{FEFF}".utf8))
+    /// A program may have written the same form, so it cannot be rejected.
+    func warnIfFromRawRoute(as command: String) {
+        guard isCompact else { return }
+        StandardError.warn(
+            command,
+            "if this is a saved GET /raw/PREFIX/, its locks and other expiring keys become permanent; save keys with "
+                + "vikdb scan -object, which leaves those out")
     }
 
     private mutating func readPairs(

@@ -28,8 +28,8 @@ struct SyncCommand: RemoteCommand {
             the prefix does not match the source afterwards, as when two deployments overlap.
 
             Nothing is written either if a file cannot be read, and the exit status is then 74. It is 5, again with \
-            nothing written, if there are no files, if a file or the transaction is too large, or if a file's key has \
-            a lease or a time to live.
+            nothing written, if there are no files, if a file or the transaction is too large, if a file's key has a \
+            lease or a time to live, or if -delete would remove the keys of an empty directory.
             """)
 
     @Argument(
@@ -72,13 +72,12 @@ struct SyncCommand: RemoteCommand {
                 status: EX_USAGE)
         }
         let source: any SyncSource = try openSource(for: prefix)
-        let (files, hidden) = try source.files(prefixBytes: prefix.count)
-        let planner = SyncPlanner(
-            prefix: prefix, files: files, deletes: deletes, keepsHiddenKeys: !source.hasHiddenNames)
+        let listing: SyncListing = try source.list(prefixBytes: prefix.count)
+        let planner = SyncPlanner(prefix: prefix, listing, deletes: deletes, keepsHiddenKeys: !source.hasHiddenNames)
         let plan = try await plan(with: planner, from: source, to: prefix, db)
         let output = SyncOutput(
             prefix: prefix, encoding: keys.keyEncoding, isJSON: format.isJSON, connection: cluster.shellArguments(db))
-        output.report(skipped: hidden)
+        output.report(skipped: listing.hidden)
         let written = plan.filter { $0.action != .delete }.map(\.name)
         output.warnOfInvalidUTF8(in: try written.filter { try !source.isUTF8($0) })
         let writer = SyncWriter(db: db, source: source, prefix: prefix, output: output)

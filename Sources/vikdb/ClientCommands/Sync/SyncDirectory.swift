@@ -26,15 +26,17 @@ final class SyncDirectory: SyncSource {
     }
 
     /// Lists the files at any depth, and checks that each can become a key.
-    func files(prefixBytes: Int) throws(CommandFailure) -> (files: [[UInt8]], hidden: [[UInt8]]) {
-        var files: [[UInt8]] = []
-        var hidden: [[UInt8]] = []
+    func list(prefixBytes: Int) throws(CommandFailure) -> SyncListing {
+        var listing = SyncListing()
         var folders: [[UInt8]] = [[]]
         while let folder = folders.popLast() {
-            for entry in try entries(of: folder) where entry != Array(".".utf8) && entry != Array("..".utf8) {
+            let entries: [[UInt8]] = try entries(of: folder).filter { $0 != Array(".".utf8) && $0 != Array("..".utf8) }
+            // A submodule whose checkout has failed has only this entry.
+            if entries.allSatisfy({ $0 == Array(".git".utf8) }) { listing.emptyFolders.append(folder) }
+            for entry in entries {
                 let name = folder + entry
                 guard !SyncPlanner.isHidden(entry) else {
-                    hidden.append(name)
+                    listing.hidden.append(name)
                     continue
                 }
                 guard prefixBytes + name.count <= WireLimits.maxKeyBytes else {
@@ -45,16 +47,16 @@ final class SyncDirectory: SyncSource {
                     folders.append(name + [SyncPlanner.separator])
                 } else {
                     try requireValue(name, status)
-                    files.append(name)
+                    listing.files.append(name)
                 }
             }
-            StandardError.writeProgress("vikdb sync: found \(files.count) files")
+            StandardError.writeProgress("vikdb sync: found \(listing.files.count) files")
         }
         // A failed checkout leaves an empty directory, and -delete would then remove every key.
-        guard !files.isEmpty else {
+        guard !listing.files.isEmpty else {
             throw failure([], "it has no files, or only names that begin with a dot", status: ClusterStatus.rejected)
         }
-        return (files, hidden)
+        return listing
     }
 
     /// The value that a file stands for.

@@ -9,6 +9,7 @@ final class SyncOutput {
 
     private struct Summary: Encodable {
         let since: UInt64?
+        let versions: String?
         let written: Int
         let conflicts: Int
     }
@@ -20,8 +21,8 @@ final class SyncOutput {
     private let isJSON: Bool
     /// The flags with which another command reaches the same cluster.
     private let connection: String
-    /// The version before the first write.
-    private var since: UInt64?
+    /// Those of its own transactions.
+    private var versions: [UInt64] = []
     private(set) var writtenCount: Int = 0
     private(set) var conflictCount: Int = 0
 
@@ -32,10 +33,9 @@ final class SyncOutput {
         self.connection = connection
     }
 
-    /// Nil until something is written.
-    private var undoCommand: String? {
-        let keys = HistoryFlags.shellArguments(for: prefix, after: "-prefix ")
-        return since.map { "vikdb undo \(keys) -since \($0)" + connection }
+    private func undoCommand(for versions: [UInt64]) -> String {
+        let keys: String = HistoryFlags.shellArguments(for: prefix, after: "-prefix ")
+        return "vikdb undo \(keys) -versions \(VersionList(versions))" + connection
     }
 
     func list(_ changes: [SyncChange]) throws {
@@ -43,7 +43,7 @@ final class SyncOutput {
     }
 
     func report(_ changes: [SyncChange], writtenAt version: UInt64) throws {
-        if since == nil { since = version - 1 }
+        versions.append(version)
         writtenCount += changes.count
         try list(changes)
     }
@@ -79,29 +79,29 @@ final class SyncOutput {
 
     /// A run that is killed prints no last line, and the next run's would not cover its writes.
     func explainInterruption() {
-        guard let undoCommand else { return }
         StandardError.write(
-            line: "vikdb sync: if this is interrupted, run it again, or take it back with: \(undoCommand)")
+            line: "vikdb sync: one part is written; to take it back: \(undoCommand(for: versions.suffix(1)))")
         StandardError.drain()
     }
 
-    /// If the response to the first write is lost, its version is unknown, and so is the undo that would cover it.
+    /// If the response to a write is lost, its version is unknown, and so is the undo that would cover it.
     func explainUnknownOutcome() {
-        guard since == nil else { return }
         let keys = HistoryFlags.shellArguments(for: prefix, after: "-prefix ")
         StandardError.write(
-            line: "vikdb sync: the undo that a later run prints will not cover this run. To take both back, give it "
-                + "a -since before this run's version, which this shows: vikdb history \(keys)\(connection)")
+            line: "vikdb sync: no undo that it prints covers the write whose outcome is unknown. If that was applied, "
+                + "add its version to -versions; this shows it: vikdb history \(keys)\(connection)")
     }
 
     /// Prints the last line, also after an error.
     func summarize() throws {
         if isJSON {
-            let summary = Summary(since: since, written: writtenCount, conflicts: conflictCount)
+            let summary = Summary(
+                since: versions.first.map { $0 - 1 }, versions: versions.isEmpty ? nil : "\(VersionList(versions))",
+                written: writtenCount, conflicts: conflictCount)
             try StandardOutput.write(line: summary.jsonLine())
         }
-        guard let undoCommand else { return }
-        let advice = "To take this back: \(undoCommand)"
+        guard !versions.isEmpty else { return }
+        let advice = "To take this back: \(undoCommand(for: versions))"
         if isJSON { StandardError.write(line: advice) } else { try StandardOutput.write(line: advice) }
     }
 

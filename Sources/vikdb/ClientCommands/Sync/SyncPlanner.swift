@@ -23,18 +23,18 @@ struct SyncPlanner {
     private let prefix: Data
     private let deletes: Bool
     private let keepsHiddenKeys: Bool
+    private let emptyFolders: Set<[UInt8]>
     /// The files whose keys have not been seen.
     private var unmatched: Set<[UInt8]>
     private var changes: [SyncChange] = []
 
-    /// - Parameters:
-    ///   - files: relative paths.
-    ///   - deletes: whether keys without a file are deleted.
-    init(prefix: Data, files: [[UInt8]], deletes: Bool, keepsHiddenKeys: Bool) {
+    /// - Parameter deletes: whether keys without a file are deleted.
+    init(prefix: Data, _ listing: SyncListing, deletes: Bool, keepsHiddenKeys: Bool) {
         self.prefix = prefix
         self.deletes = deletes
         self.keepsHiddenKeys = keepsHiddenKeys
-        unmatched = Set(files)
+        emptyFolders = Set(listing.emptyFolders)
+        unmatched = Set(listing.files)
     }
 
     /// Whether any part of a relative path begins with a dot. Such files are skipped, and such keys are kept.
@@ -43,7 +43,8 @@ struct SyncPlanner {
     }
 
     /// - Parameter value: returns the value that a file stands for.
-    /// - Throws: if a file would replace a key that expires, which is probably a lock or a registration.
+    /// - Throws: if a file would replace a key that expires, which is probably a lock or a registration, or if
+    ///   an empty directory would delete keys.
     mutating func compare(
         _ entry: VikClient.Entry, value: ([UInt8]) throws(CommandFailure) -> Data
     ) throws(CommandFailure) {
@@ -52,6 +53,7 @@ struct SyncPlanner {
         let hasFile = unmatched.remove(name) != nil
         guard hasFile else {
             if deletes, !expires, !(keepsHiddenKeys && Self.isHidden(name)) {
+                try requireNoEmptyFolder(above: name)
                 changes.append(SyncChange(action: .delete, name: name, version: entry.version))
             }
             return
@@ -63,6 +65,16 @@ struct SyncPlanner {
         }
         if try value(name) != entry.value.data {
             changes.append(SyncChange(action: .update, name: name, version: entry.version))
+        }
+    }
+
+    private func requireNoEmptyFolder(above name: [UInt8]) throws(CommandFailure) {
+        guard !emptyFolders.isEmpty else { return }
+        for end in name.indices where name[end] == Self.separator && emptyFolders.contains(Array(name[...end])) {
+            throw CommandFailure(
+                "the directory \(KeyEncoding.text.text(of: Data(name[...end]))) is empty, but has keys, so nothing was "
+                    + "written. If it is a submodule, run git submodule update --init. To delete its keys, remove the "
+                    + "directory", status: ClusterStatus.rejected)
         }
     }
 

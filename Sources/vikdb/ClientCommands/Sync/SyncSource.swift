@@ -2,13 +2,22 @@ import FoundationEssentials
 import NIOCore
 import VikClient
 
+/// What a ``SyncSource`` holds, by names without the prefix.
+struct SyncListing {
+    var files: [[UInt8]] = []
+    /// Skipped because they begin with a dot.
+    var hidden: [[UInt8]] = []
+    /// Directories without any entry, each with its final slash. Git leaves one for a submodule that it has not
+    /// checked out.
+    var emptyFolders: [[UInt8]] = []
+}
+
 /// What `vikdb sync` makes a prefix match. Its values are named by their keys without that prefix. Calls block.
 protocol SyncSource {
     /// Whether it can have names that begin with a dot. If not, `-delete` keeps such keys.
     var hasHiddenNames: Bool { get }
 
-    /// - Returns: also the names that were skipped because they begin with a dot.
-    func files(prefixBytes: Int) throws(CommandFailure) -> (files: [[UInt8]], hidden: [[UInt8]])
+    func list(prefixBytes: Int) throws(CommandFailure) -> SyncListing
     func value(of name: [UInt8]) throws(CommandFailure) -> Data
     /// Whether both the name and its value are valid UTF-8.
     func isUTF8(_ name: [UInt8]) throws(CommandFailure) -> Bool
@@ -30,14 +39,16 @@ struct SyncObject: SyncSource {
         guard let contents else {
             throw CommandFailure("\(input.path): \(FolderFile.tooLarge)", status: ClusterStatus.rejected)
         }
-        let pairs = try FolderFile(Array(contents.readableBytesView), path: input.path, in: prefix).pairs
-        values = Dictionary(uniqueKeysWithValues: pairs.map { (Array($0.key.dropFirst(prefix.count)), Data($0.value)) })
+        let file = try FolderFile(Array(contents.readableBytesView), path: input.path, in: prefix)
+        file.warnIfFromRawRoute(as: "sync")
+        values = Dictionary(
+            uniqueKeysWithValues: file.pairs.map { (Array($0.key.dropFirst(prefix.count)), Data($0.value)) })
     }
 
-    func files(prefixBytes: Int) throws(CommandFailure) -> (files: [[UInt8]], hidden: [[UInt8]]) {
+    func list(prefixBytes: Int) throws(CommandFailure) -> SyncListing {
         // A scan of the wrong prefix leaves an empty object, and -delete would then remove every key.
         guard !values.isEmpty else { throw CommandFailure("\(path) has no keys", status: ClusterStatus.rejected) }
-        return (Array(values.keys), [])
+        return SyncListing(files: Array(values.keys))
     }
 
     func value(of name: [UInt8]) -> Data { values[name]! }

@@ -3,8 +3,7 @@ import VikClient
 
 /// Carries out the plan of a sync. It reads each file when it needs its value.
 struct SyncWriter {
-    /// The first parts are smaller, because the command that takes the sync back is printed only after one of them.
-    private static let keysPerLaterPart: Int = 500
+    private static let keysPerPart: Int = 500
 
     let db: VikClient
     let source: any SyncSource
@@ -51,9 +50,10 @@ struct SyncWriter {
                 let items = try zip(start..., nextSteps(&remaining)).map { position, step in
                     PlanWriter.Item(position: position, step: step, isUncertain: false)
                 }
-                // One at a time, so that the first write to be reported is the earliest.
-                let maxKeys: Int = start == 0 ? PlanWriter.keysPerTransaction : Self.keysPerLaterPart
-                for batch in PlanWriter.batches(of: items, maxKeys: maxKeys) { try await write(batch, of: changes) }
+                // One at a time, so that an interruption leaves at most one part without its undo.
+                for batch in PlanWriter.batches(of: items, maxKeys: Self.keysPerPart) {
+                    try await write(batch, of: changes)
+                }
             }
         } catch {
             let failure = CommandFailure(error)
@@ -76,9 +76,8 @@ struct SyncWriter {
             try await PlanWriter(db: db).write([batch]) { result in
                 switch result {
                 case .written(let items, let version):
-                    let isFirst = output.writtenCount == 0
                     try output.report(items.map { changes[$0.position] }, writtenAt: version)
-                    if isFirst, items.count < changes.count { output.explainInterruption() }
+                    if items.count < changes.count { output.explainInterruption() }
                 case .conflict(let items): try output.report(conflicts: items.map { changes[$0.position] })
                 case .unwritten(let items): rejected = items.map(\.step)
                 }
@@ -123,9 +122,7 @@ struct SyncWriter {
 
     /// Names the key if a node has a lower limit for single keys or values, against which `-partial` does not help.
     private static func oversizedKey(_ error: VikError, among steps: [UndoStep]) -> CommandFailure? {
-        guard error.code == .tooLarge, let match = error.message.wholeMatch(of: /"then"\[(\d+)\]\.(.*)/),
-            let position = Int(match.1), steps.indices.contains(position)
-        else { return nil }
-        return CommandFailure("\(steps[position].key): its \(match.2)", status: ClusterStatus.rejected)
+        guard error.isAboutOneKey, let position = error.element, steps.indices.contains(position) else { return nil }
+        return CommandFailure("\(steps[position].key): \(error.message)", status: ClusterStatus.rejected)
     }
 }

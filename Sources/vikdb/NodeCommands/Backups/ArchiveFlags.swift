@@ -29,7 +29,9 @@ struct FollowFlags: ParsableArguments {
 
     @Option(
         name: .both("keep"),
-        help: .value("time", "How far back -follow keeps every state restorable. From 1s to 36500d.", default: "14d"),
+        help: .value(
+            "time", "How far back -follow keeps every state restorable. The archive records it. From 1s to 36500d.",
+            default: "as recorded, or else 14d"),
         transform: FollowFlags.retention)
     private var keep: Duration?
 
@@ -44,7 +46,7 @@ struct FollowFlags: ParsableArguments {
         if hasSchedule, !isOn {
             throw ValidationError("-interval, -full-every and -keep are for -follow")
         }
-        if keep != nil, options.retention < options.backupInterval {
+        if let keep, keep < options.backupInterval {
             throw ValidationError("-keep is shorter than -full-every; note that the unit m means minutes")
         }
     }
@@ -53,7 +55,7 @@ struct FollowFlags: ParsableArguments {
         var options = ArchiveOptions()
         if let interval { options.interval = interval }
         if let fullEvery { options.backupInterval = fullEvery }
-        if let keep { options.retention = keep }
+        options.retention = keep
         return options
     }
 }
@@ -112,10 +114,10 @@ struct PointFlags: ParsableArguments {
 
     /// Rebuilds that state if `path` is an archive.
     ///
-    /// - Returns: nil for a file; otherwise also the readers of its cluster and of those restored from it, oldest
-    ///   first, and the highest index in the archive.
+    /// - Returns: nil for a file; otherwise also the readers of its cluster and of those that may have been restored
+    ///   from it, and the highest index in the archive.
     func state(in path: String, for command: String) throws(CommandFailure) -> (
-        state: ReplayedState, readers: [ArchiveReader], lastIndex: LogIndex
+        state: ReplayedState, reader: ArchiveReader, successors: [ArchiveReader], lastIndex: LogIndex
     )? {
         guard ArchiveLocation.isArchive(path) else {
             guard point == nil, origin.prefix == nil else {
@@ -132,7 +134,7 @@ struct PointFlags: ParsableArguments {
             .sorted { $0.lastIndex < $1.lastIndex }.map { location.reader(of: $0, for: command) }
         do throws(ArchiveError) {
             let state: ReplayedState = try reader.state(at: point)
-            return (state, [reader] + successors, catalogs.map(\.lastIndex).max() ?? 0)
+            return (state, reader, successors, catalogs.map(\.lastIndex).max() ?? 0)
         } catch {
             throw CommandFailure("\(error)")
         }

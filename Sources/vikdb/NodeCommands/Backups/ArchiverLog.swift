@@ -2,6 +2,7 @@ import Logging
 import NIOCore
 import Synchronization
 import VikClientCommands
+import VikCommandLine
 import VikPlatform
 import VikStoreTools
 import VikWire
@@ -12,6 +13,7 @@ final class ArchiverLog: Sendable {
         var cluster: ClusterID?
         /// When each failing activity was last logged.
         var warnedAt: [Archiver.Activity: MonotonicInstant] = [:]
+        var retention: Duration?
         var hasWarnedOfRetention: Bool = false
         var isExiting: Bool = false
     }
@@ -41,6 +43,17 @@ final class ArchiverLog: Sendable {
         case .damaged(let error): Self.write(.warning, "\(error); continuing without it")
         case .backedUp(let file, let keys, let bytes):
             Self.write(.info, "stored a full backup of version \(file.last.index): \(keys) keys, \(bytes) bytes")
+        case .keeping(let retention, let isChosen):
+            guard state.withLock({ exchange(&$0.retention, with: retention) }) != retention else { return }
+            let time: String = FlagValues.text(ofTime: retention)
+            Self.write(
+                .info,
+                isChosen
+                    ? "the archive had no record of -keep; recorded \(time), which covers all its backups. To change "
+                        + "that, pass -keep" : "keeping \(time), as the archive has recorded")
+        case .cannotRecordRetention(let error):
+            guard !state.withLock(\.isExiting) else { return }
+            Self.write(.warning, "cannot record -keep in the archive, will retry: \(error)")
         case .deleted(let count):
             state.withLock { $0.hasWarnedOfRetention = false }
             Self.write(.info, "deleted \(count) files that -keep no longer needs")

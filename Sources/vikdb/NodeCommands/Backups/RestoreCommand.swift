@@ -76,11 +76,12 @@ struct RestoreCommand: Subcommand {
             let lastIndex = replayed?.lastIndex ?? 0
             let version: String = state.map { " as of version \($0.last.index)" } ?? ""
             var revoked: (lines: [String], isComplete: Bool) = ([], false)
-            if let replayed { revoked = try revokeTokens(in: replayed.state, asIn: replayed.readers) }
+            if let replayed { revoked = try revokeTokens(in: replayed.state, replayed.reader, replayed.successors) }
             var system = SystemRandomNumberGenerator()
             do throws(BackupError) {
                 let outcome = try restoration.run(
-                    at: WallClock.now, above: succession.floor, after: lastIndex, using: &system
+                    at: WallClock.now, above: succession.floor, after: lastIndex, wasArchived: state != nil,
+                    using: &system
                 ) {
                     () throws(BackupError) in
                     if let state { return try state.backupReader() }
@@ -106,17 +107,39 @@ struct RestoreCommand: Subcommand {
     }
 
     /// Repeats in `state` what was revoked later.
-    private func revokeTokens(in state: ReplayedState, asIn readers: [ArchiveReader]) throws(CommandFailure)
-        -> (lines: [String], isComplete: Bool)
+    private func revokeTokens(in state: ReplayedState, _ own: ArchiveReader, _ successors: [ArchiveReader])
+        throws(CommandFailure) -> (lines: [String], isComplete: Bool)
     {
         do throws(ArchiveError) {
             var later = LaterTokens(state.tokens, at: state.last.index)
-            for reader in readers { try reader.readNewestTokens(into: &later) }
-            let revocations = LaterRevocations(of: state.tokens, in: later.tokens)
+            try own.readNewestTokens(into: &later)
+            var revocations = LaterRevocations(of: state.tokens, in: later.tokens)
             try state.apply(revocations.commands)
-            let gap: [String] =
-                later.isComplete || state.tokens.all.isEmpty ? [] : ["the archive lacks some later writes"]
-            return (revocations.lines + gap, later.isComplete)
+            var lines: [String] = revocations.lines
+            var isComplete: Bool = later.isComplete
+            for successor in successors {
+                guard let first = try successor.oldestTokens() else {
+                    isComplete = false
+                    continue
+                }
+                later = first
+                try successor.readNewestTokens(into: &later)
+                isComplete = isComplete && later.isComplete
+                let changes = later.changes(to: state.tokens, since: first.tokens, after: own.catalog.lastIndex)
+                revocations = LaterRevocations(of: state.tokens, in: changes.tokens)
+                try state.apply(revocations.commands)
+                lines += revocations.lines
+                guard !changes.unknown.isEmpty else { continue }
+                lines.append(
+                    "kept tokens that the archive of cluster \(successor.catalog.cluster) never had; delete any that "
+                        + "were revoked there before its first backup: " + changes.unknown.joined(separator: ", "))
+            }
+            if revocations.locksOutAdmins {
+                lines.append(
+                    "no admin token is left: start a node with -root-token-file, and create one with that token")
+            }
+            if !isComplete, !state.tokens.all.isEmpty { lines.append("the archive lacks some later writes") }
+            return (lines, isComplete)
         } catch {
             throw CommandFailure("\(error)")
         }
@@ -142,17 +165,16 @@ struct RestoreCommand: Subcommand {
 
 extension LaterRevocations {
     fileprivate var lines: [String] {
-        let changes: [String] = commands.map { command in
+        commands.map { command in
             switch command {
             case .delete(let name): "dropped the token \(name), which was deleted or rotated later"
-            case .update(let name, let rights): "reduced the token \(name) to the rights that it has kept: \(rights)"
+            case .update(let name, let rights):
+                "reduced the token \(name) to the rights that it has kept: "
+                    + RightWords.text(of: rights.all.map(\.description))
             case .setMode: "access tokens are enforced, as they were later"
             default: "dropped a secret of the token \(command.name ?? ""), which was withdrawn later"
             }
         }
-        let advice: String =
-            "no admin token is left: start a node with -root-token-file, and create one with that token"
-        return changes + (locksOutAdmins ? [advice] : [])
     }
 }
 

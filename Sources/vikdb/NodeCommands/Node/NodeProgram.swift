@@ -31,12 +31,13 @@ enum NodeProgram {
         let started: Node?
         let reloading: Reloading
         let hostCheck: CertificateHostWarning
+        var settings: NodeSettings
         do throws(StartError) {
             let credentials = try flags.credentials()
             for warning in credentials.warnings { logger.warning("\(warning)") }
             hostCheck = CertificateHostWarning(flags.main, credentials.api, logger: logger)
             reloading = Reloading(credentials.files, logger: logger) { [hostCheck] in hostCheck.fileReloaded($0) }
-            var settings = flags.settings(credentials)
+            settings = flags.settings(credentials)
             let descriptors = DescriptorLimit.raised()
             settings.gateway.maxConnections = try descriptors.connections(
                 wanted: flags.limits.maxConnections, httpThreads: settings.httpThreads, logger: logger)
@@ -64,7 +65,7 @@ enum NodeProgram {
             reject("\(error)", status: error.exitStatus)
         }
         guard let node = started else { StandardError.end(status: EXIT_SUCCESS) }
-        announce(node, flags, logger)
+        announce(node, flags, settings, logger)
         hostCheck.nodeStarted(as: node.identity.member)
         StandardError.drain()
         manager?.serves { node.health }
@@ -218,7 +219,7 @@ enum NodeProgram {
         reject(message, status: status)
     }
 
-    private static func announce(_ node: Node, _ flags: Flags, _ logger: Logger) {
+    private static func announce(_ node: Node, _ flags: Flags, _ settings: NodeSettings, _ logger: Logger) {
         let member = node.identity.member
         if let address = member.address {
             logger.notice(
@@ -226,7 +227,12 @@ enum NodeProgram {
         }
         let port: Int = node.api.port ?? flags.main.addr.port
         var fields: Logger.Metadata = ["addr": "\(flags.main.addr)", "port": "\(port)"]
-        if node.isLocal { fields["serves"] = "this machine only; for others too, use -addr 0.0.0.0:\(port)" }
+        if node.isLocal {
+            fields["serves"] = "this machine only; for others too, use -addr 0.0.0.0:\(port)"
+        } else if node.isOpen, flags.security.tlsClientCAFile == nil, !flags.main.addr.isLoopback {
+            let reason: String = settings.reasonToServeOthers(at: nil) ?? "it has members on other machines"
+            fields["serves"] = "every machine that can reach it, unless tokens are enforced, because \(reason)"
+        }
         logger.notice("API listening", metadata: fields)
     }
 }

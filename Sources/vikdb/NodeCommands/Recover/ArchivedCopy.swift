@@ -25,6 +25,8 @@ final class ArchivedCopy {
         self.archive = archive
     }
 
+    var isArchive: Bool { archive != nil }
+
     /// One for each cluster there; at least one.
     static func all(at path: String) throws(CommandFailure) -> [ArchivedCopy] {
         guard ArchiveLocation.isArchive(path) else { return [try ofFile(path)] }

@@ -147,7 +147,9 @@ struct ClusterRecovery {
         do {
             defer { StandardError.clearProgress() }
             try replacement.prepare()
-            _ = try restoration.run(at: WallClock.now, above: floor, succeeding: predecessor, using: &system) {
+            _ = try restoration.run(
+                at: WallClock.now, above: floor, wasArchived: copy.isArchive, succeeding: predecessor, using: &system
+            ) {
                 () throws(BackupError) in try copy.backupReader()
             }
         } catch {

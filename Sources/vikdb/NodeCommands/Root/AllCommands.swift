@@ -44,7 +44,7 @@ package struct AllCommands: ParsableCommand {
                 name: "Backups",
                 subcommands: [
                     BackupCommand.self, RestoreCommand.self, RecoverCommand.self, ExportCommand.self,
-                    ImportCommand.self,
+                    ClientCommands.importing,
                 ]),
             CommandGroup(
                 name: "Files",

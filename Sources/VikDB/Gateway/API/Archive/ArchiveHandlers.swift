@@ -32,9 +32,10 @@ struct LogPageHandler: RequestHandler {
 /// `GET /cluster/archive`.
 struct ArchiveStatusHandler: RequestHandler {
     func serve(_ body: ByteBuffer, _ context: RequestContext) throws(HTTPFailure) -> RequestStep {
-        let archive = try context.require(.archive).archive
+        let status: NodeStatus = try context.require(.archive)
         let response = Response.success { json in
-            guard let archive else { return json.nullField("archive") }
+            if let time = status.unarchivedTime { json.field("unarchived_seconds", time.wholeSeconds) }
+            guard let archive = status.archive else { return json.nullField("archive") }
             json.object("archive") { json in
                 json.field("index", archive.index)
                 json.field("lag_seconds", archive.lag.wholeSeconds)

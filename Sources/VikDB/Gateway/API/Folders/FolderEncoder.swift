@@ -104,7 +104,11 @@ package struct FolderEncoder: Sendable {
     private static func address(in value: [UInt8]) -> HostPort? {
         guard value.count <= 2 * WireLimits.maxAddressBytes else { return nil }
         let words = value.split { " \t\r\n".utf8.contains($0) }
-        return words.count == 1 ? try? HostPort.parse(String(decoding: words[0], as: UTF8.self)) : nil
+        guard words.count == 1, let address = try? HostPort.parse(String(decoding: words[0], as: UTF8.self)) else {
+            return nil
+        }
+        // Prometheus would scrape its own machine.
+        return address.isUnspecified ? nil : address
     }
 
     private static func isText(_ bytes: [UInt8]) -> Bool {

@@ -88,10 +88,12 @@ extension RequestBody {
                 throw .tooLarge("\"\(field)\" has too many elements for a batch", limits.batchPairs)
             }
             let position = strings.count
-            let literal = try reader.readString(bytes)
-            try strings.append(literal, reader, bytes, each, name: "\"\(field)\"[\(position)]")
-            guard field == "values" || !strings[position].isEmpty else {
-                throw .malformed("\"keys\"[\(position)] is empty, expected 1 to \(limits.maxKeyBytes) bytes")
+            try HTTPFailure.inElement(position) { () throws(HTTPFailure) in
+                let literal = try reader.readString(bytes)
+                try strings.append(literal, reader, bytes, each, name: "\"\(field)\"[\(position)]")
+                guard field == "values" || !strings[position].isEmpty else {
+                    throw .malformed("\"keys\"[\(position)] is empty, expected 1 to \(limits.maxKeyBytes) bytes")
+                }
             }
             guard strings.bytes.count + otherBytes <= limits.maxBatchBytes else {
                 throw .tooLarge("the batch has too many bytes of keys and values", limits.batch)

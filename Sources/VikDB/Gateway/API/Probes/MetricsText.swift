@@ -73,10 +73,12 @@ package struct MetricsText {
             gauge(
                 "vikdb_archive_index", "Newest version that can be restored; 0 while the archive has lost files.",
                 archive.index.rawValue)
+        }
+        if let lag = status.archive?.lag ?? status.unarchivedTime {
             gauge(
                 "vikdb_archive_lag_seconds",
                 "Age of the oldest write or lease renewal that is not archived; 0 if there is none.",
-                archive.lag.wholeSeconds)
+                lag.wholeSeconds)
         }
         if let backup = status.archive?.fullBackup {
             gauge(
@@ -107,7 +109,9 @@ package struct MetricsText {
             "When the first CA for each use (api, peer) expires, in seconds since 1970.",
             [("api", metrics.apiAuthorityExpiry), ("peer", metrics.peerAuthorityExpiry)])
         gauge("vikdb_disk_full", "Whether writes are rejected because the disk is full.", status.isDiskFull ? 1 : 0)
-        gauge("vikdb_halted", "Whether a table that cannot be read keeps the node from applying.", status.isHalted ? 1 : 0)
+        gauge(
+            "vikdb_halted", "Whether a table that cannot be read keeps the node from applying.", status.isHalted ? 1 : 0
+        )
         if let droppedAuditLines {
             counter("vikdb_audit_lines_dropped_total", "Lines dropped from the audit log.", UInt64(droppedAuditLines))
         }

@@ -89,7 +89,9 @@ private struct TransactionParser {
         try reader.beginArray(bytes)
         while try reader.nextElement(after: conditions.count, in: bytes) {
             try take("\"if\"", after: conditions.count)
-            conditions.append(try condition(at: conditions.count, &reader, bytes))
+            try HTTPFailure.inElement(conditions.count) { () throws(HTTPFailure) in
+                conditions.append(try condition(at: conditions.count, &reader, bytes))
+            }
         }
         return conditions
     }
@@ -101,7 +103,9 @@ private struct TransactionParser {
         try reader.beginArray(bytes)
         while try reader.nextElement(after: side.items.count, in: bytes) {
             try take("\"\(name)\"", after: side.items.count)
-            try operation("\"\(name)\"[\(side.items.count)]", into: &side, &reader, bytes)
+            try HTTPFailure.inElement(side.items.count) { () throws(HTTPFailure) in
+                try operation("\"\(name)\"[\(side.items.count)]", into: &side, &reader, bytes)
+            }
         }
         return side
     }

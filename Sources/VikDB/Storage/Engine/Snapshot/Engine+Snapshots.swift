@@ -44,14 +44,19 @@ extension Engine {
     ///
     /// No node may be running on the store, and all applied entries must have been flushed.
     ///
-    /// - Parameter configuration: the payload of the new cluster's configuration.
+    /// - Parameters:
+    ///   - configuration: the payload of the new cluster's configuration.
+    ///   - wasArchived: whether the old cluster is known to have had an archiver, even if the data does not say so.
     /// - Throws: ``StorageError`` if a file cannot be written. The store must then be reopened.
-    package func beginAnew(after position: FlushedPosition, configuration: ByteBuffer) throws(StorageError) {
+    package func beginAnew(
+        after position: FlushedPosition, configuration: ByteBuffer, at time: UnixTime, wasArchived: Bool
+    ) throws(StorageError) {
         precondition(flushed.index == appliedIndex, "unflushed entries would be lost")
-        let removed = stateMachine.keysNotInheritedByNewCluster
+        let records: [(key: [UInt8], value: [UInt8])] =
+            [(RecordFormat.configurationKey, Array(configuration.readableBytesView))]
+            + stateMachine.recordsOfNewCluster(at: time, wasArchived: wasArchived)
         try replaceState(at: position) { maintenance throws(StorageError) in
-            try maintenance.beginAnew(
-                after: position, setting: RecordFormat.configurationKey, to: configuration, removing: removed)
+            try maintenance.beginAnew(after: position, setting: records)
         }
     }
 

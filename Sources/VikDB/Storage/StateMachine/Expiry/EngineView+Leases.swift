@@ -9,6 +9,8 @@ extension EngineView {
         return clock
     }
 
+    package func clusterTime() throws(StorageError) -> ClusterTime { try clock().time }
+
     func idempotencyMemory() throws(StorageError) -> IdempotencyMemory {
         guard let stored = try get(.system, ClusterRecord.idempotencyMemory.key) else { return IdempotencyMemory() }
         guard let memory = IdempotencyMemory(stored.bytes) else { throw .damagedRecord("the idempotency keys") }

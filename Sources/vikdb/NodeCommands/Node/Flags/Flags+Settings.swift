@@ -1,4 +1,3 @@
-import Glibc
 import NIOCore
 import VikDB
 import VikGateway
@@ -17,7 +16,7 @@ extension Flags {
         settings.adminListen = security.adminAddr
         settings.apiCredentials = credentials.api
         settings.rootToken = credentials.rootToken
-        settings.isInContainer = Self.isInContainer
+        settings.isInContainer = Container.hasOwnNetwork()
         settings.auditLog = logging.auditLog
         settings.auditsWrites = logging.auditWrites
         setStorageOptions(in: &settings)
@@ -34,11 +33,6 @@ extension Flags {
             settings.deriveHTTPThreads(cores: usableCores())
         }
         return settings
-    }
-
-    /// Docker and Podman create these files. The variable is systemd's convention, and VikDB's image sets it.
-    private static var isInContainer: Bool {
-        getenv("container") != nil || ["/.dockerenv", "/run/.containerenv"].contains { FileVersion($0) != nil }
     }
 
     private func setStorageOptions(in settings: inout NodeSettings) {

@@ -91,8 +91,8 @@ struct MainFlags: ParsableArguments {
         help: .value(
             "path",
             "Private file with the root token, as NAME.SECRET. Its holder is an admin at this node. A new cluster "
-                + "with a root token enforces access tokens. The file is reloaded when it changes, and may be empty or "
-                + "missing."),
+                + "with a root token enforces access tokens. The file is reloaded when it changes. Once the cluster is "
+                + "founded, it may be empty or missing."),
         completion: .file(), transform: FlagValues.file)
     var rootTokenFile: String?
 

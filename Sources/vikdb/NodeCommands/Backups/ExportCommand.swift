@@ -4,6 +4,7 @@ import NIOCore
 import VikClientCommands
 import VikCommandLine
 import VikGateway
+import VikPlatform
 import VikStoreTools
 import VikWire
 
@@ -14,7 +15,8 @@ struct ExportCommand: Subcommand {
         abstract: "Prints the keys and values of a backup or an archive as JSON Lines.",
         discussion: """
             Each line is {"key":"<base64>","value":"<base64>"}, plus "expires_in" for a key with a time to live or \
-            "lease" for a key attached to a lease. To export a running cluster, pipe a backup into this command:
+            "lease" for a key attached to a lease. That is the time left now, and 0 for a key that has expired since \
+            the backup. To export a running cluster, pipe a backup into this command:
 
               vikdb backup - | vikdb export -
             """)
@@ -31,6 +33,11 @@ struct ExportCommand: Subcommand {
 
     @Option(name: .both("key-encoding"), help: .value("text|base64|hex", "Encoding of -prefix."))
     var keyEncoding = KeyEncoding.text
+
+    @Flag(
+        name: .both("saved-ttls"),
+        help: "Give each key the time that it had left in the backup, for a migration or to compare copies.")
+    var keepsSavedTTLs: Bool = false
 
     func validate() throws {
         if prefix?.isEmpty == true { throw ValidationError("-prefix is empty; to export every key, leave it out") }
@@ -53,7 +60,10 @@ struct ExportCommand: Subcommand {
             let output = try OutputStream("-")
             do {
                 var reader = try open()
-                while let lines = try Self.nextLines(from: &reader, prefix: prefix) {
+                // Both times are rounded down to seconds, and no key may expire early.
+                let age: UInt64 = WallClock.now.duration(since: reader.header.time.adding(.seconds(1))).wholeSeconds
+                let elapsed: ClusterDuration = keepsSavedTTLs ? .zero : .seconds(age)
+                while let lines = try Self.nextLines(from: &reader, prefix: prefix, elapsed: elapsed) {
                     try ClusterStatus.local { () throws(CommandFailure) in try output.write(lines) }
                 }
             } catch let failure as CommandFailure {
@@ -65,33 +75,23 @@ struct ExportCommand: Subcommand {
     }
 
     /// The lines for those keys of the backup's next chunk that have the prefix; nil at the end of the backup.
-    private static func nextLines(from reader: inout BackupReader, prefix: [UInt8]) throws(BackupError) -> ByteBuffer? {
-        var lines = ByteBuffer()
+    private static func nextLines(from reader: inout BackupReader, prefix: [UInt8], elapsed: ClusterDuration)
+        throws(BackupError) -> ByteBuffer?
+    {
+        var json = JSONWriter()
         let records = try reader.next { key, value, expiration in
-            if key.starts(with: prefix) { PairLines.write(key: key, value: value, expiration, into: &lines) }
+            guard key.starts(with: prefix) else { return }
+            json.beginObject()
+            json.field("key", base64: Array(key).span)
+            json.field("value", base64: Array(value).span)
+            switch expiration {
+            case .at, nil: break
+            case .after(let left): json.writeExpiration(.after(left - min(left, elapsed)))
+            case let lease?: json.writeExpiration(lease)
+            }
+            json.endObject()
+            json.endLine()
         }
-        return records == nil ? nil : lines
-    }
-}
-
-/// Key-value pairs as JSON lines, `{"key":"<base64>","value":"<base64>"}`. `vikdb export` writes this format.
-/// `vikdb import` reads it, and also accepts the output of `vikdb scan -output json`.
-package enum PairLines {
-    package static func write(
-        key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer, _ expiration: Expiration? = nil,
-        into buffer: inout ByteBuffer
-    ) {
-        // The writer takes the buffer over, so that appending does not copy it.
-        var json = JSONWriter(appendingTo: exchange(&buffer, with: ByteBuffer()))
-        json.beginObject()
-        json.field("key", base64: Array(key).span)
-        json.field("value", base64: Array(value).span)
-        switch expiration {
-        case .at, nil: break
-        case let expiration?: json.writeExpiration(expiration)
-        }
-        json.endObject()
-        json.endLine()
-        buffer = json.bytes
+        return records == nil ? nil : json.bytes
     }
 }

@@ -5,7 +5,7 @@ import { escaped, toPath } from './bytes.js';
 import { element, notify, required, warn } from './dom.js';
 import { FolderDeletion } from './folder-deletion.js';
 import { read } from './reads.js';
-import { namesOf, offerUndo, undoCommand } from './undo.js';
+import { namesOf, offerUndo, showUndoCommand } from './undo.js';
 import { showDeletedKeys } from './versions.js';
 import { count } from './words.js';
 
@@ -115,15 +115,21 @@ async function deleteKeys(prefix) {
     const question = `Delete ${count(total, 'key')} starting with ${escaped(prefix)}?`;
     if (!confirm(`${question} Keys with a lease, such as locks, are left.`)) return '';
     const deletion = new FolderDeletion();
-    for await (const { items } of pages(prefix, 'keys_only=true&pages=latest', json)) {
-        await deletion.add(items);
-        notify(notice, `Deleting: ${count(deletion.deletedCount, 'key')}…`);
+    try {
+        for await (const { items } of pages(prefix, 'keys_only=true&pages=latest', json)) {
+            await deletion.add(items);
+            notify(notice, `Deleting: ${count(deletion.deletedCount, 'key')}…`);
+        }
+        const text = `Deleted ${count(deletion.deletedCount, 'key')}.`;
+        if (deletion.leased.length === 0) notify(notice, text);
+        else warn(notice, `${text} Left those with a lease, ${namesOf(deletion.leased)}.`);
+    } catch (failure) {
+        if (!(failure instanceof Failure)) throw failure;
+        report(failure, 'Not all keys may have been deleted');
     }
-    const { deletedCount, leased, versions } = deletion;
-    let text = `Deleted ${count(deletedCount, 'key')}.`;
-    if (leased.length > 0) text += ` Left those with a lease, ${namesOf(leased)}.`;
-    const show = leased.length > 0 ? warn : notify;
-    show(notice, versions.length > 0 ? `${text} While history lasts, this takes it back:` : text);
-    if (versions.length > 0) notice.append(element('code', undoCommand(prefix, `-versions ${versions.join()}`)));
+    if (deletion.versions.length > 0) {
+        notice.append(element('p', 'While history lasts, this takes it back:'));
+        showUndoCommand(notice, prefix, `-versions ${deletion.versions.join()}`);
+    }
     return null;
 }

@@ -139,7 +139,7 @@ async function showPlan(folder) {
     } else {
         warn(dialog.notice, `${text} It takes ${writer.transactionsLeft} transactions. If this page is closed before `
             + 'the last one, the undo may be impossible to finish. To rule that out, use this command instead:');
-        showCommand(folder.prefix, plan.since);
+        showUndoCommand(dialog.notice, folder.prefix, `-since ${plan.since}`);
     }
     const undo = { writer, isReversal: false, leftToExpire };
     dialog.offer(`Undo ${count(writer.keyCount, 'key')}`, () => run(folder, undo));
@@ -182,7 +182,7 @@ async function readPlan(prefix, point) {
         for (const { value, before } of page.items) bytes += decodedSize(value) + decodedSize(before?.value);
         if (changes.length > maxKeys || bytes > maxBytes) {
             warn(dialog.notice, `This is too much for the page (${whole(maxKeys)} keys, ${size(maxBytes)}). Use:`);
-            showCommand(prefix, since);
+            showUndoCommand(dialog.notice, prefix, `-since ${since}`);
             return null;
         }
         if (!page.next_path) return { changes, since };
@@ -213,27 +213,20 @@ function stepOf({ key, op, version, value, before }) {
 }
 
 /**
- * Adds the equivalent command to the notice.
+ * Adds a command to a notice, safe to paste into a shell.
  *
- * @param {Uint8Array} prefix
- * @param {number} since
- */
-function showCommand(prefix, since) {
-    dialog.notice.append(element('code', undoCommand(prefix, `-since ${since}`)));
-    if (credentials.token) dialog.notice.append(element('p', 'Add -token-file with a file that holds your token.'));
-}
-
-/**
+ * @param {HTMLElement} notice
  * @param {Uint8Array} prefix
  * @param {string} changes the flag that selects them
- * @returns a command that is safe to paste into a shell
  */
-export function undoCommand(prefix, changes) {
+export function showUndoCommand(notice, prefix, changes) {
     const text = escaped(prefix);
     const isPlainText = areEqual(utf8(text), prefix) && !text.startsWith('-');
     const keys = isPlainText
         ? `-prefix ${shellQuoted(text)}` : `-key-encoding hex -prefix ${toHex(prefix).replace(/\s/g, '')}`;
-    return `vikdb undo ${prefix.length > 0 ? keys : '-all'} ${changes} -endpoints ${shellQuoted(location.origin)}`;
+    const endpoints = `-endpoints ${shellQuoted(location.origin)}`;
+    notice.append(element('code', `vikdb undo ${prefix.length > 0 ? keys : '-all'} ${changes} ${endpoints}`));
+    if (credentials.token) notice.append(element('p', 'Add -token-file with a file that holds your token.'));
 }
 
 /** @param {string} text */

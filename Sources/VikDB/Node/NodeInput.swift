@@ -62,7 +62,7 @@ package enum PeerEvent: Sendable {
     indirect case acquainted(Hello)
     /// A member has dialled from another address than its own.
     indirect case addressRejected(Hello)
-    /// A member of another cluster takes this node for one of its founders.
+    /// A member of another cluster takes this node for a member that it has had.
     indirect case claimed(Hello)
     indirect case addresses(AddressReply)
     /// The snapshot connection to a member is open, or broke and is dialled again.

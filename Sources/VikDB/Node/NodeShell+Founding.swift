@@ -28,11 +28,11 @@ extension NodeShell {
         else { return }
         let quarantine: String = "\(upkeep.logDirectory)/\(StoreQuarantine.fileName)"
         let reason: String =
-            "this node has founded a cluster of its own on empty directories, but \(caller.nodeName) "
-            + "(\(caller.address)) of another cluster takes it for a member. If a volume is not mounted here, mount "
-            + "it. If the data is lost, move these directories aside, and start with \"-join \(caller.address)\" in "
-            + "place of -cluster. To keep this cluster, remove the node from the other one or stop that, and delete "
-            + quarantine
+            "this node has founded a cluster of its own, but \(caller.nodeName) (\(caller.address)) of another cluster "
+            + "takes it for a member. If a volume is not mounted here, mount it. If this store has the data that you "
+            + "want, stop the other cluster or remove this node from it, and delete \(quarantine). If only the other "
+            + "cluster has that data, move these directories aside, and start with \"-join \(caller.address)\" in "
+            + "place of -cluster"
         fail(.rolledBack(path: upkeep.logDirectory, reason: reason))
     }
 }

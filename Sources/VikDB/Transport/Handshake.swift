@@ -84,10 +84,11 @@ package struct Handshake {
         return .reject(rejection, cause: describe(mismatch))
     }
 
-    /// Whether a member of another cluster with data has dialled this address, expecting one of its founders. A
-    /// mistaken `vikdb add` never looks like that.
-    package var isCallForLostFounder: Bool {
-        mismatch == .otherCluster && hello.state == .entries && hello.peer.isFounder
+    /// Whether another cluster with data has dialled this address, expecting a member that it has had. A mistaken
+    /// `vikdb add` never looks like that.
+    package var isCallForLostMember: Bool {
+        mismatch == .otherCluster && hello.state == .entries
+            && (hello.peer.isFounder || hello.understands(.peerOnRecord))
     }
 
     /// Nil if the connection closes without one.

@@ -4,7 +4,8 @@ import VikWire
 extension MemberIdentity {
     package func hello(to peer: MemberID, on channel: PeerChannel, _ local: LocalHello) -> Hello {
         guard let address else { preconditionFailure("a single node has no peers") }
-        let features: HelloFeatures = rootTokenFeatures.union(apiAddress.isSecure ? [.own, .https] : .own)
+        var features: HelloFeatures = rootTokenFeatures.union(apiAddress.isSecure ? [.own, .https] : .own)
+        if local.lastPeerAddress != nil { features.insert(.peerOnRecord) }
         let sender = Hello.Sender(
             member: id, store: store, nodeName: nodeName, address: address.description,
             apiAddress: apiAddress.authority)

@@ -225,7 +225,7 @@ final class PeerListener: PeerConnectionOwner {
             }
             if rejection == .successor { transport.delegate.transportIsUnknown(to: hello) }
             if rejection == .otherAddress { transport.delegate.transportRejectedAddress(of: hello) }
-            if handshake.isCallForLostFounder { transport.delegate.transportIsClaimed(by: hello) }
+            if handshake.isCallForLostMember { transport.delegate.transportIsClaimed(by: hello) }
             send(reply, on: connection)
             return connection.end(CloseReason(cause: cause))
         }

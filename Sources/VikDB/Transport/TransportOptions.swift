@@ -105,7 +105,7 @@ package protocol TransportDelegate: AnyObject {
     func transportIsRejected(by peer: Hello)
     /// A member has dialled, but announces another address than its own.
     func transportRejectedAddress(of caller: Hello)
-    /// A member of another cluster takes this node for one of its founders.
+    /// A member of another cluster takes this node for a member that it has had.
     func transportIsClaimed(by caller: Hello)
     /// A reply to ``PeerTransport/askForAddresses(_:at:)``.
     func transportReceived(_ addresses: AddressReply)

@@ -55,6 +55,8 @@ package struct HelloFeatures: OptionSet, Sendable {
     package static let labels: HelloFeatures = HelloFeatures(rawValue: 1 << 13)
     /// The sender's `-root-token-file` is missing or empty. This is not negotiated either.
     package static let missingRootToken: HelloFeatures = HelloFeatures(rawValue: 1 << 14)
+    /// The dialler's log has a store on record for the member that it dials. This is not negotiated either.
+    package static let peerOnRecord: HelloFeatures = HelloFeatures(rawValue: 1 << 15)
 
     /// A peer without these is outdated. ``logEnd`` is not among them, because a reply may clear it.
     package static let required: HelloFeatures = [
@@ -118,7 +120,8 @@ package struct LocalHello: Equatable, Sendable {
     package var level: Level
     /// The highest level to which this node lets its cluster rise.
     package var highestLevel: Level
-    /// The only address at which a successor can replace the peer; nil if the log records no store for it. Never sent.
+    /// The only address at which a successor can replace the peer; nil if the log records no store for it. Only
+    /// whether there is one is sent.
     package var lastPeerAddress: String?
     /// The peer's address, and any to which it may be moving; empty if this node does not know it. Never sent.
     package var peerAddresses: [String] = []

@@ -325,5 +325,20 @@ extension ProcessTests {
                 """#)
             #expect(run.output == "2\n1\na\t0\nb\ttheirs\nc\ttheirs\nd\t0\nother\tx\n5\n", "\(run.errors)")
         }
+
+        @Test func commandForASeriesLeavesOutAnotherAuthorsChange() throws {
+            let run = try run(
+                #"""
+                for name in loop other; do vikdb token create $name -allow admin >$name; done
+                vikdb token mode enforce -token-file loop; export VIKDB_TOKEN_FILE=loop
+                printf '{"key":"YS8v%s","value":""}\n' $(seq 1000 1011) >keys
+                { head -6 keys | vikdb import - -max-batch-pairs 1; vikdb put a/switch on -token-file other
+                  tail -6 keys | vikdb import - -max-batch-pairs 1; } >log
+                vikdb undo -prefix a/ -dry-run >plan; eval "$(printed 'back all of them' plan) -yes" >log
+                vikdb get a/switch; vikdb scan -count
+                """#)
+            // After a pause between the imports, the series has only the second.
+            #expect(["on\n1\n", "on\n7\n"].contains(run.output), "\(run.output) \(run.errors)")
+        }
     }
 }

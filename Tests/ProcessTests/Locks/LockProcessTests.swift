@@ -182,6 +182,13 @@ extension ProcessTests {
             #expect(try session.shell.wait() == .code(7) && !isLocked())
         }
 
+        @Test func signalThatEndsTheBackgroundProcessesIsNoSuccess() throws {
+            let session = try start(
+                "$LOCK sh -c 'sleep 600 &' 2>errors & job=$!; "
+                    + "until grep -qs 'keeping the lock' errors; do sleep 0.05; done; kill $job; wait $job", false)
+            #expect(try session.shell.wait() == .code(128 + SIGTERM) && !isLocked())
+        }
+
         /// `vikdb lock`, and the programs whose behavior it follows.
         private var wrappers: [[String]] { [lock, ["flock", "file"], ["timeout", "--foreground", "600"], ["env"]] }
 

@@ -16,14 +16,16 @@ extension ProcessTests {
                     first=$!
                     until vikdb health >/dev/null 2>&1 || ! kill -0 $first 2>/dev/null; do sleep 0.1; done
                 }
+                SECOND=127.0.0.1:\(ports[2]); PEER=127.0.0.1:\(ports[1])
                 start_second() {
-                    vikdb -node-id two -addr 127.0.0.1:\(ports[2]) -replication-port \(ports[3]) \
-                        -join 127.0.0.1:\(ports[1]) -data-dir second 2>second.log &
+                    if [ "$1" ]; then start="-cluster 127.0.0.1:\(ports[3])"; else start="-join $PEER"; fi
+                    vikdb -node-id two -addr $SECOND -replication-port \(ports[3]) $start -data-dir ${1:-second} \
+                        2>second.log &
                     second=$!
                 }
                 start_first volume; vikdb put k kept >/dev/null; vikdb backup file >/dev/null
                 start_second; vikdb add two 127.0.0.1:\(ports[3]) >/dev/null
-                until vikdb get k -endpoints 127.0.0.1:\(ports[2]) >/dev/null 2>&1; do sleep 0.1; done
+                until vikdb get k -endpoints $SECOND >/dev/null 2>&1; do sleep 0.1; done
                 kill $first $second; wait
                 \(script)
                 """)
@@ -46,6 +48,17 @@ extension ProcessTests {
                 until grep -qs 'another cluster' first.log; do sleep 0.1; done; vikdb put k new >/dev/null; vikdb get k
                 """)
             #expect(run.output == "new\n", "\(run.errors)")
+        }
+
+        @Test func memberThatWasAddedLaterCountsOnceItHasBeenOnRecord() throws {
+            let run = try run(
+                """
+                start_second alone; until vikdb health -endpoints $SECOND >/dev/null 2>&1; do sleep 0.1; done
+                vikdb -node-id one -addr $VIKDB_ENDPOINTS -replication-port ${PEER#*:} -cluster $PEER -data-dir volume \
+                    2>/dev/null &
+                wait $second; echo $?
+                """)
+            #expect(run.output == "1\n", "\(run.errors)")
         }
     }
 }

@@ -210,7 +210,7 @@ extension Simulation {
     private func reply(to hello: Hello, at target: SimulatedProcess) -> Hello? {
         let handshake = target.handshake(receiving: hello)
         let decision = handshake.decideAsAcceptor()
-        if handshake.isCallForLostFounder { arrive(.peer(.claimed(hello)), at: target) }
+        if handshake.isCallForLostMember { arrive(.peer(.claimed(hello)), at: target) }
         switch decision {
         case .reject(.predecessor, _), .reject(.otherCluster, _): coverage[.otherClustersRejected] += 1
         case .reject(.successor, _): arrive(.peer(.unknownToPeer(hello)), at: target)

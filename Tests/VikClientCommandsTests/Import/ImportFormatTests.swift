@@ -79,7 +79,8 @@ import VikClientCommands
         (#"[{"key":"a","flags":0},]"#, "comma follows"), (#"[{"key":"a","flags":0}"#, "ends in the middle"),
         (#"[{"key":"a","flags":0}{"key":"b","flags":0}]"#, "one comma"), ("[1]", "array of objects"),
         ("[] x", "other text"), ("[" + pair + "]", "looks like Base64"),
-        (#"[{"key":"YWJj","value":"","version":3}]"#, "looks like Base64"),
+        (#"[{"key":"Y2ZnL2Ri","value":""}]"#, "looks like Base64"),
+        (#"[{"key":"////","value":"","version":3}]"#, "looks like Base64"),
         (#"[{"key":"a","flags":0},{"key":"a","flags":0,"namespace":"shop"}]"#, "shop"),
         (#"[{"key":"a","flags":0},{"key":"a","flags":0,"partition":"shop"}]"#, "shop"),
     ])

@@ -40,6 +40,14 @@ import VikWire
         }
     }
 
+    @Test func newFolderHasItsRecordBeforeTheFirstReview() throws {
+        try withArchive { harness in
+            harness.options.reviewInterval = .seconds(3_600)
+            _ = try follow(harness, keep: 365, onDay: 0)
+            #expect(try records(harness) == [365])
+        }
+    }
+
     @Test func archiveWithoutARecordKeepsWhatItHas() throws {
         try withArchive { harness in
             var first: LogIndex = 0

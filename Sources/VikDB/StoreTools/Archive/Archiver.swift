@@ -152,8 +152,8 @@ package final class Archiver: Sendable {
             let newestState = summary.periods.last?.last.index ?? 0
             guard newestState >= expected else { return startRepair(in: generation) }
             try take(.expire(summary, present: present), in: generation)
-        case .expire(let summary, let present):
-            let retention: Duration = try retention(in: summary)
+        case .expire(var summary, let present):
+            let retention: Duration = try retention(in: &summary)
             if let present { try deleteExpired(in: summary, keeping: retention, before: present) }
             record(in: generation) { $0.reviewed(at: now) }
         }
@@ -166,7 +166,10 @@ package final class Archiver: Sendable {
     }
 
     private func list(_ cluster: ClusterID, in generation: Int) throws(ArchiveError) {
-        let summary = try inspector.checkedSummary(of: cluster, against: source)
+        var summary = try inspector.checkedSummary(of: cluster, against: source)
+        // The first review of a new folder is an hour away, and another archiver may start before it. That review
+        // reports any failure.
+        _ = try? retention(in: &summary)
         var hasGap = false
         record(in: generation) { hasGap = $0.listed(summary, at: now, time: clock().wall) }
         notify(.following(cluster))
@@ -189,11 +192,12 @@ package final class Archiver: Sendable {
     }
 
     /// How far back states must stay restorable. Records that time, unless the archive has it.
-    private func retention(in summary: ArchiveSummary) throws(ArchiveError) -> Duration {
+    private func retention(in summary: inout ArchiveSummary) throws(ArchiveError) -> Duration {
+        let cluster: ClusterID = summary.cluster
         let recorded: Duration? = summary.retentionRecord?.retention
         if let own = options.retention {
-            let isRecorded: Bool = recordedFor.withLock { $0 == summary.cluster } || own == recorded
-            if isRecorded || store(own, in: summary) { recordedFor.withLock { $0 = summary.cluster } }
+            let isRecorded: Bool = own == recorded || (recorded != nil && recordedFor.withLock { $0 == cluster })
+            if isRecorded || store(own, in: &summary) { recordedFor.withLock { $0 = cluster } }
             return own
         }
         if let recorded {
@@ -201,23 +205,24 @@ package final class Archiver: Sendable {
             return recorded
         }
         var others: [Duration] = []
-        for cluster in try storage.clusters() where cluster != summary.cluster {
-            if let record = try storage.forEachFile(of: cluster, visit: { _, _ in }) { others.append(record.retention) }
+        for other in try storage.clusters() where other != cluster {
+            if let record = try storage.forEachFile(of: other, visit: { _, _ in }) { others.append(record.retention) }
         }
         let chosen: Duration = RetentionRecord.safeRetention(
             oldestBackup: summary.backups.compactMap(\.backupTime).min(), at: clock().wall, others: others)
-        if store(chosen, in: summary) { notify(.keeping(chosen, isChosen: true)) }
+        if store(chosen, in: &summary) { notify(.keeping(chosen, isChosen: true)) }
         return chosen
     }
 
     /// A failure does not end the review, whose deletions may make room for the record.
     ///
     /// - Returns: whether it has succeeded.
-    private func store(_ retention: Duration, in summary: ArchiveSummary) -> Bool {
+    private func store(_ retention: Duration, in summary: inout ArchiveSummary) -> Bool {
         let record = RetentionRecord(retention, of: summary.cluster, after: summary.retentionRecord, nonce: nonce)
         var bytes: ByteBuffer = record.contents
         do throws(ArchiveError) {
             try storage.create(record.path) { exchange(&bytes, with: ByteBuffer()) }
+            summary.retentionRecord = record
             return true
         } catch {
             notify(.cannotRecordRetention(error))

@@ -2,7 +2,8 @@ import VikClient
 
 /// Decides how far back each key goes when only some versions are taken back. It does no I/O.
 ///
-/// A key returns to its state before the last unbroken series of those versions, so no other write is undone.
+/// A key returns to its state before the last unbroken series of those versions. Later writes count only if
+/// they have left a difference, so that undos can follow each other.
 package struct ChosenWrites {
     package enum Fate: Equatable {
         /// Another version has written the key since.

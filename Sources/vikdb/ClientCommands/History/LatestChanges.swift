@@ -21,6 +21,7 @@ struct LatestChanges {
         let firstKey: VikBytes
         var lastKey: VikBytes
         let time: Date?
+        let author: String?
         /// False only if each write is known to be skipped, or to have left its key's value as it was.
         var mayBeUndoable: Bool = false
         var deletes: Int = 0
@@ -110,7 +111,7 @@ struct LatestChanges {
             let gapSeconds = laterTime.timeIntervalSince(time)
             guard Duration.seconds(gapSeconds) <= Self.maxTimeBetweenParts else { break }
             // Other clients may have written between the parts.
-            guard candidate.deletes > 0 else { continue }
+            guard candidate.deletes > 0, candidate.author == change.firstWrite.author else { continue }
             let isFull = candidate.deletes == Self.keysPerRangeDelete
             // The first part seems shorter if the delete began outside the selected keys.
             if isFull || gapSeconds <= Self.burstSeconds {
@@ -125,25 +126,31 @@ struct LatestChanges {
         return (parts, keyCount)
     }
 
-    /// Follows changes back until there is a pause, since an import or a shell's loop takes many versions. The search
-    /// itself does not advance.
+    /// Follows one author's changes back until there is a pause, since an import or a shell's loop takes many versions.
+    /// The search itself does not advance.
     ///
-    /// - Returns: the first version, the number of changes including `change`, and whether the series began there.
-    func series(endingWith change: Change) async -> (first: UInt64, count: Int, isWhole: Bool) {
+    /// - Returns: their versions, their number including `change`, and whether the series began with the first.
+    func series(endingWith change: Change) async -> (versions: VersionList, count: Int, isWhole: Bool) {
         var search = self
         var laterTime = change.firstWrite.time ?? .distantFuture
-        var first = change.version
+        var ranges: [ClosedRange<UInt64>] = [change.version...change.version]
+        var isAfterOtherAuthor: Bool = false
         var count = 1
         search.readLimit = readBytes + Self.maxSeriesBytes
         while let (version, candidate) = await search.nextCandidate() {
             guard let time = candidate.time, laterTime.timeIntervalSince(time) <= Self.maxSecondsWithinSeries else {
-                return (first, count, isWhole: true)
+                return (VersionList(ranges), count, isWhole: true)
             }
+            guard candidate.author == change.firstWrite.author else {
+                isAfterOtherAuthor = true
+                continue
+            }
+            let last: UInt64 = exchange(&isAfterOtherAuthor, with: false) ? version : ranges.removeLast().upperBound
+            ranges.append(version...last)
             laterTime = time
-            first = version
             count += 1
         }
-        return (first, count, isWhole: await search.hasReadPause(before: laterTime))
+        return (VersionList(ranges), count, isWhole: await search.hasReadPause(before: laterTime))
     }
 
     /// Whether the versions that were read include the seconds before `time`.
@@ -205,7 +212,8 @@ struct LatestChanges {
             let isSkipped = UndoAction(from: before ?? start, to: change) == .skip
             let mayChangeState = before == nil || before?.value != change.value || before?.expires != change.expires
             var candidate =
-                found[change.index] ?? Candidate(firstKey: change.key, lastKey: change.key, time: change.time)
+                found[change.index]
+                ?? Candidate(firstKey: change.key, lastKey: change.key, time: change.time, author: change.author)
             if change.value == nil { candidate.deletes += 1 }
             candidate.lastKey = change.key
             if mayChangeState, !isSkipped { candidate.mayBeUndoable = true }

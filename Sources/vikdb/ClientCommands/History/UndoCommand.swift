@@ -21,8 +21,8 @@ struct UndoCommand: RemoteCommand {
             the exact rules.
 
             -since also takes back what others have written. -versions takes back only those writes, and leaves a key \
-            alone that has changed since. So does every undo with a key that changes after the plan was made. The exit \
-            status is then 2.
+            alone that has another value by now. Every undo leaves a key alone that changes after the plan was made. \
+            The exit status is then 2.
 
             Before it writes, the command saves the old and new values in a file, and prints the path of that record. \
             Pass the path to -resume to finish an interrupted undo, or to -revert to take an undo back.

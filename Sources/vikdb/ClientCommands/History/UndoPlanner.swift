@@ -200,10 +200,11 @@ struct UndoPlanner {
             try output.list(close, under: "These are some of the changes just before the latest one.")
             if await restoresEarlierValue(change) { remark = "That change restored an earlier value, as an undo does." }
             if series.count > Self.listedChanges {
-                let command = try output.command(for: VersionList([series.first...change.version]))
+                let command = try output.command(for: series.versions)
+                let doubt: String = latest.author == nil ? ", which may be from several clients" : ""
                 remark =
                     series.isWhole
-                    ? "That is the last of \(series.count) changes without a pause. To take back all of them: "
+                    ? "That is the last of \(series.count) changes without a pause\(doubt). To take back all of them: "
                         + command
                     : "That is the last of at least \(series.count) changes without a pause. If they are one mistake, "
                         + "name the time before it, as in -since 5m."

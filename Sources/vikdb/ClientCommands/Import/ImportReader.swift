@@ -61,7 +61,7 @@ package struct ImportReader {
         }
         guard let object = try nextObject() else { return nil }
         do throws(MalformedKeys) {
-            let record = try ImportRecord(object.span, isInArray: splitter.format == .array)
+            let record = try ImportRecord(object.span, isInArray: splitter.format == .array, isFirst: origins.isEmpty)
             try noteOrigin(of: record)
             return record
         } catch {

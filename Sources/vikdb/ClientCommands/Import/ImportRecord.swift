@@ -44,7 +44,7 @@ package struct ImportRecord: Equatable {
 
     /// - Parameter isInArray: whether it is an element of a top-level array. Like Consul, this then ignores the case of
     ///   names and any unknown field, and needs nothing but a key.
-    package init(_ text: Span<UInt8>, isInArray: Bool) throws(MalformedKeys) {
+    package init(_ text: Span<UInt8>, isInArray: Bool, isFirst: Bool) throws(MalformedKeys) {
         var parser = Parser()
         var strings: [Field: Parser.StringLiteral] = [:]
         var seen: [Field] = []
@@ -74,7 +74,7 @@ package struct ImportRecord: Equatable {
         guard let literal = strings[.key] else { throw .malformed("\"key\" is missing, \(Self.form)") }
         if isConsul {
             let name: [UInt8] = try parser.unescaped(literal, text)
-            if !seen.contains(.flags) { try Self.requirePlainText(name, hasVersion: seen.contains(.version)) }
+            if !seen.contains(.flags) { try Self.requirePlainText(name, seen, isFirst: isFirst) }
             key = VikBytes(name)
             let places: [[UInt8]] = [try bytes(of: .partition) ?? [], try bytes(of: .namespace) ?? []]
             origin = places.map { $0.isEmpty ? "default" : String(decoding: $0, as: UTF8.self) }.joined(separator: "/")
@@ -112,10 +112,12 @@ package struct ImportRecord: Equatable {
     }
 
     /// Consul would store the keys of our own export under their Base64.
-    private static func requirePlainText(_ key: [UInt8], hasVersion: Bool) throws(MalformedKeys) {
-        guard hasVersion || key.last == UInt8(ascii: "="), (try? Base64.decode(key.span, .standard)) != nil else {
-            return
-        }
+    private static func requirePlainText(_ key: [UInt8], _ fields: [Field], isFirst: Bool) throws(MalformedKeys) {
+        guard key.count.isMultiple(of: 4), let decoded = try? Base64.decode(key.span, .standard) else { return }
+        let isOwn: Bool =
+            key.last == UInt8(ascii: "=") || [.version, .expiresIn, .lease].contains(where: fields.contains)
+        // A few plain keys decode to text by chance, and a long array would have one of them.
+        guard isOwn || (isFirst && !key.isEmpty && decoded.vikBytes.printableText != nil) else { return }
         throw .malformed(
             "an array is read as Consul's, with keys in plain text, but this key looks like Base64: if it is, convert "
                 + "the input with jq -c '.[]', and otherwise with jq '.[].flags = 0'")

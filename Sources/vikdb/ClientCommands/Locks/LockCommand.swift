@@ -25,8 +25,8 @@ struct LockCommand: RemoteCommand {
 
             SIGTERM, SIGINT and SIGQUIT are passed to all descendants, and the lock is held until the last has exited. \
             SIGHUP, SIGUSR1, SIGUSR2 and SIGALRM go to the command alone. If the command exits normally, the lock is \
-            held until its background processes have ended too. Only those that it has detached with setsid or nohup \
-            are left running, without the lock.
+            held until its background processes have ended too. Only those in a session of their own, as after \
+            setsid, and those that ignore SIGHUP, as most programs do after nohup, are left running without the lock.
 
             The command gets a fencing token in the environment variable VIKDB_FENCE: a number that increases with \
             each holder of the lock. A resource that rejects older fencing tokens is safe even if the whole machine \

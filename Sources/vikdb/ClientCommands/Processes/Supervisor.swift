@@ -45,6 +45,7 @@ package struct Supervisor {
     private var interruptedAt: Int64?
     private var terminated: Set<pid_t> = []
     private var hasReportedWait = false
+    /// 0 until background processes have kept the lock.
     private var nextScan: Int64 = 0
 
     /// - Parameter arguments: the link's descriptor, the number of the command's arguments, and "terminal" if there is
@@ -97,6 +98,10 @@ package struct Supervisor {
     /// - Returns: false once nothing is left to supervise.
     private mutating func step() -> Bool {
         receiveRequests()
+        // The command has succeeded, but a signal now cuts its work short.
+        if nextScan > 0, report.status == 0, let endTime, !isNormalExit(at: endTime) {
+            report.status = 128 + (stopSignal ?? (interruptedAt == nil ? SIGTERM : SIGINT))
+        }
         guard reap() else { return false }
         let now = SupervisorLink.Deadlines.now
         if let endTime, isNormalExit(at: endTime) {

@@ -122,7 +122,18 @@ extension NodeShell {
             report.results.run = CheckRun(index: newest)
             report.results.run?.skip(because: "it cannot apply its log")
         }
+        // A new table that cannot be read back is deleted, so no scrub finds it.
+        if condition.cannotMerge, report.results.run?.files == .done, report.results.damage.allSatisfy(\.isInHistory) {
+            report.results.run?.files = .skipped(because: "its flushes or merges fail to read a table; see its log")
+        }
         return report
+    }
+
+    /// Whether a member is known to have a damaged file other than history.
+    func hasDamagedData(_ member: MemberID) -> Bool {
+        let results: CheckResults? =
+            member == core.id ? checks.own.record.results : checks.peers.latest(of: member, at: now)?.report.results
+        return results?.damage.contains { !$0.isInHistory } == true
     }
 
     func receive(_ report: CheckReport, from member: MemberID, store: StoreID) {

@@ -43,13 +43,15 @@ extension NodeShell {
         }
     }
 
-    /// Whether any voter but `member` is known to apply entries, so that writes can go on without it.
+    /// Whether any voter but `member` is known to apply entries, so that writes can go on without it. One with a
+    /// damaged file may halt at the next write, so it is no substitute for an intact one.
     func hasWorkingVoter(besides member: MemberID) -> Bool {
-        if member != core.id, condition.mayLead { return true }
         // A peer counts as healthy until its first report, which also says whether its disk is full.
-        return core.progressOfPeers.contains {
-            $0.member != member && $0.isDiskFull != nil && fitness(of: $0) > .stalled
-        }
+        var working: [MemberID] = core.progressOfPeers.filter { $0.isDiskFull != nil && fitness(of: $0) > .stalled }
+            .map(\.member)
+        if condition.mayLead { working.append(core.id) }
+        let intact: [MemberID] = working.filter { !hasDamagedData($0) }
+        return (intact.isEmpty ? working : intact).contains { $0 != member }
     }
 
     private func fitness(of peer: RaftCore.PeerProgress) -> Fitness {

@@ -215,6 +215,7 @@ package final class WaitingNode: KeyValueService {
         var status = NodeStatus(isReplicated: true, nodeID: nodeName)
         status.role = .unknown
         status.trouble = Self.reason
+        status.endsWatches = true
         return status
     }
     package var counters: NodeCounters { NodeCounters() }

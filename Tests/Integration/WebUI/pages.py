@@ -1,4 +1,6 @@
 """Which state the pages of a list, a count or an export show."""
+import json
+
 from browser import ENTER
 from helpers import expect, get, path, put
 from undo import mock, write
@@ -48,7 +50,24 @@ def a_folder_delete_continues_without_an_end(page, cluster):
     page.browser.type("#prefix", ENTER)
 
 
+def a_folder_delete_leaves_locks_and_names_its_own_versions(page, cluster):
+    node = cluster.nodes[0]
+    lease = json.loads(node.request("POST", "/lease", '{"ttl":600}'))["id"]
+    node.request("PUT", f"/raw/pages/held/lock?lease={lease}", "holder")
+    node.request("PUT", "/raw/pages/held/plain", "value")
+    page.browser.type("#prefix", "pages/held/" + ENTER)
+    page.wait("#list", "plain")
+    page.browser.click("#delete-folder")
+    page.browser.accept_dialog()
+    page.wait("#folder-notice", "Deleted 1 key. Left those with a lease, 1 key: pages/held/lock.")
+    page.wait("#folder-notice code", "vikdb undo -prefix pages/held/ -versions ")
+    expect([get(node, b"pages/held/lock"), get(node, b"pages/held/plain")], [b"holder", None])
+    node.request("DELETE", f"/lease/{lease}")
+    page.browser.type("#prefix", ENTER)
+
+
 STEPS = [
     a_later_page_of_the_list_shows_the_latest_state, an_export_that_loses_its_state_says_what_to_do,
     a_count_that_fails_says_that_nothing_was_deleted, a_folder_delete_continues_without_an_end,
+    a_folder_delete_leaves_locks_and_names_its_own_versions,
 ]

@@ -108,6 +108,41 @@ extension ProcessTests {
             #expect(try Finished(["verify"], at: cluster.nodes).exit == .code(0))
         }
 
+        @Test func onlyIntactVoterIsNotRemovedEvenWhileTheOthersStillApply() throws {
+            let cluster = try Self.startCluster(damagingFilesEndingIn: ".sst")
+            defer { extendLifetime(cluster) }
+            try #require(try Finished(["verify"], at: cluster.nodes).output.ranges(of: "damaged:").count == 2)
+
+            let removal = try Finished(["remove", "node3", "-timeout", "2s"], at: cluster.nodes)
+
+            #expect(removal.exit != .code(0) && cluster.nodes[2].status()?.members?.count == 3, "\(removal.errors)")
+        }
+
+        @Test func statusAndVerifyReportAStandaloneNodeThatCannotFlush() throws {
+            let calls = try FailingCalls()
+            let directory = TemporaryDirectory()
+            let path = directory.path + "/node"
+            let node = NodeProcess(
+                nodeName: "node", apiPort: Ports.take(), directory: path, prefix: calls.prefix(path),
+                flags: ["-memtable-max-size", "80KiB"])
+            try node.start()
+            defer {
+                node.kill()
+                extendLifetime((directory, calls))
+            }
+            func run(_ arguments: String...) throws -> Finished { try Finished(arguments, at: [node]) }
+            calls.begin("pread@.sst=EIO", at: node)
+
+            try poll(for: "a warning") {
+                _ = try run("put", "key", String(repeating: ".", count: 30_000), "-timeout", "1s")
+                return try run("status").errors.contains("cannot merge its tables") ? () : nil
+            }
+            #expect(try run("verify").exit != .code(0))
+
+            calls.end(at: node)
+            try poll(for: "an intact store") { try run("verify").exit == .code(0) ? () : nil }
+        }
+
         @Test func watchOfADamagedLogMovesOnAndSkipsNothing() throws {
             let cluster = try Self.startCluster(damagingFilesEndingIn: ".log")
             defer { extendLifetime(cluster) }

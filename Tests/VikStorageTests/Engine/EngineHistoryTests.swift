@@ -111,6 +111,11 @@ struct EngineHistoryTests {
         disk.corrupt(
             try #require(paths.max { disk.contents(of: $0)!.count < disk.contents(of: $1)!.count }), at: 9, xor: 1)
         let engine = try open(options)
+        #expect(throws: StorageError.self) { try engine.expectState(log.states[30], at: 30, keys: HistoryLog.keys) }
+        #expect(engine.takeHistoryDamage().isEmpty)
+        var limits = HistoryLimits()
+        limits.now = UnixTime(seconds: 60)
+        engine.limitHistory(limits)
         #expect(try !engine.expectState(log.states[30], at: 30, keys: HistoryLog.keys))
         #expect(engine.takeHistoryDamage().count == 1)
         try log.write(5, to: engine)

@@ -34,7 +34,9 @@ struct StatusCommand: RemoteCommand {
         let survey = await ClusterSurvey.take(db, isBrief: isServing)
         let status = first.replication ? survey.view ?? first : first
         guard status.replication, let members = status.members else {
-            try StandardOutput.write(line: "standalone node, not part of a cluster")
+            try StandardOutput.write(
+                line: "standalone node, not part of a cluster" + (status.halted == true ? ", halted" : ""))
+            if let trouble = status.trouble { StandardError.warn("status", trouble) }
             for warning in status.warnings ?? [] { StandardError.warn("status", warning) }
             for problem in survey.problems { StandardError.warn("status", problem) }
             if let history = try? await HistoryCapacity.status(db) { try StandardOutput.write(line: history.text) }
@@ -60,7 +62,9 @@ struct StatusCommand: RemoteCommand {
         if !members.isEmpty { try await printCopies(db) }
         try await printArchive(db, isCurrent: isServing)
         if let trouble = status.trouble, status.halted != true { StandardError.warn("status", trouble) }
-        for report in halted { StandardError.warn("status", "\(report.nodeId ?? ""): \(report.trouble ?? "")") }
+        for report in survey.reports where report.halted == true || report.nodeId != status.nodeId {
+            if let trouble = report.trouble { StandardError.warn("status", "\(report.nodeId ?? ""): \(trouble)") }
+        }
         for sentence in survey.links.warnings + survey.problems { StandardError.warn("status", sentence) }
         guard members.contains(where: \.leads) else {
             let isLocal = survey.links.mayHaveLeader && !members.isEmpty

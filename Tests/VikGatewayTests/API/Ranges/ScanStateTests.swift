@@ -119,6 +119,9 @@ import VikWire
             try write(operation, ttl: 9_000)
             let items = try get(node, path).json["items"] as? [[String: Any]]
             #expect(try #require(items?.first?["expires_in"] as? Int) > 8_000)
+            try node.put("m", "")
+            let permanent = try get(node, path).json["items"] as? [[String: Any]]
+            #expect(try #require(permanent?.first)["expires_in"] == nil)
         }
     }
 

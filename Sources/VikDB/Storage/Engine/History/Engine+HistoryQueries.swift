@@ -7,7 +7,7 @@ extension Engine {
     /// - Parameters:
     ///   - floor: earlier states count as gone for this query.
     ///   - isStale: whether the view may lack acknowledged writes.
-    /// - Throws: ``StorageError`` if a live table cannot be read. A damaged history table is dropped.
+    /// - Throws: ``StorageError`` if a live table cannot be read. A history table that keeps failing is dropped.
     package func execute(_ query: HistoryQuery, in view: EngineView, floor: LogIndex = 0, isStale: Bool = false)
         throws(StorageError) -> HistoryResult
     {
@@ -19,10 +19,9 @@ extension Engine {
                 query, in: view, oldest: min(view.index, oldestAllowed), isStale: isStale, now: wallTime)
         } catch {
             guard let table = historyTable(causing: error, in: view) else { throw error }
-            if !error.isDamage {
-                let hasLastedTooLong = published.withLock { $0.history.noteFailure(error) }
-                guard hasLastedTooLong else { return .unreadable(error) }
-            }
+            // Even a wrong checksum may come from one bad read of an intact file.
+            let hasLastedTooLong = published.withLock { $0.history.noteFailure(error) }
+            guard hasLastedTooLong else { return .unreadable(error) }
             noteDamage(error, to: table)
             // The oldest state has moved past that table, so the retry does not read it.
             return try execute(query, in: view, floor: floor, isStale: isStale)

@@ -142,9 +142,8 @@ struct HistoryKeeper {
         -> VersionEdit?
     {
         let failedTable = metadata.history.first { storage.path($0.table.number) == error.path }
-        let isDamagedTable = failedTable != nil && error.isDamage
         failedMerges += 1
-        guard isDamagedTable || failedMerges >= Self.maxFailedMerges else {
+        guard failedMerges >= Self.maxFailedMerges else {
             if let policy { retryTime = policy.limits.now.adding(Self.retryDelay) }
             return nil
         }

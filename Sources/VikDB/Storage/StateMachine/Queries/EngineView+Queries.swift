@@ -85,17 +85,17 @@ extension EngineView {
         }
     }
 
-    /// Gives the items of an earlier state the time that their keys have left now. A key that was touched or stored
+    /// Gives the items of an earlier state the lifetime that their keys have now. A key that was touched or stored
     /// again during a scan would otherwise look expired, although it has been alive throughout.
     func updateExpiries(of items: inout [RangePage.Item]) throws(StorageError) {
         var time: ClusterTime?
         for position in items.indices {
             guard case .after = items[position].metadata.expiration else { continue }
             let target = SearchKey(.user, items[position].key, bound: index, valueBytes: 0)
-            guard let current = try state.find(target)?.expiration, case .at = current else { continue }
+            guard let current = try state.find(target) else { continue }
             let now = if let time { time } else { try clock().time }
             time = now
-            items[position].metadata.expiration = current.relative(to: now)
+            items[position].metadata.expiration = current.expiration?.relative(to: now)
         }
     }
 

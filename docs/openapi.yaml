@@ -3499,6 +3499,8 @@ components:
           properties:
             replication: {const: false}
             mode: {const: single-node}
+            halted: {type: boolean, description: As for a node of a cluster.}
+            trouble: {type: string, description: Why the node cannot serve. Absent if it can.}
             cluster: {$ref: "#/components/schemas/ClusterFingerprint"}
             warnings: {$ref: "#/components/schemas/Warnings"}
         - title: A node of a cluster

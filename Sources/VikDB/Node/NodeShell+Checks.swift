@@ -120,7 +120,7 @@ extension NodeShell {
         let newest: LogIndex = max(checks.summary.index, core.isLeader ? checks.requested : 0)
         if condition.isHalted, newest > applied {
             report.results.run = CheckRun(index: newest)
-            report.results.run?.skip(because: "it cannot apply its log")
+            report.results.run?.skip(because: "it cannot apply its log, and tries again within ten seconds")
         }
         // A new table that cannot be read back is deleted, so no scrub finds it.
         if condition.cannotMerge, report.results.run?.files == .done, report.results.damage.allSatisfy(\.isInHistory) {
@@ -148,10 +148,10 @@ extension NodeShell {
         let others = otherMembers.map(\.id)
         checks.peers.keep { others.contains($0) }
         publishChecks()
-        // A halted node learns of a check only from the others.
-        let isRunning = checks.summary.result == .running || condition.isHalted
+        // A halted node learns of a check only from the others, and a leader judges removals by their findings.
+        let isUrgent = checks.summary.result == .running || condition.isHalted || core.isLeader
         for member in others where openLinks.contains(member) {
-            guard checks.peers.beginRequest(to: member, isCheckRunning: isRunning, now: now) else { continue }
+            guard checks.peers.beginRequest(to: member, isUrgent: isUrgent, now: now) else { continue }
             peers.send(.peerRequest(PeerRequest(id: peerRequests.takeID(), .checkReport)), to: member)
         }
     }

@@ -84,12 +84,9 @@ package struct Handshake {
         return .reject(rejection, cause: describe(mismatch))
     }
 
-    /// Whether another cluster with data has dialled this address, expecting a member that it has had. A mistaken
-    /// `vikdb add` never looks like that.
-    package var isCallForLostMember: Bool {
-        mismatch == .otherCluster && hello.state == .entries
-            && (hello.peer.isFounder || hello.understands(.peerOnRecord))
-    }
+    /// Whether another cluster has dialled the address at which it has last had a member. A mistaken `vikdb add` names
+    /// an address at which it has had none.
+    package var isCallForLostMember: Bool { mismatch == .otherCluster && hello.understands(.peerOnRecord) }
 
     /// Nil if the connection closes without one.
     package func reply(for decision: AcceptorDecision) -> Hello? {

@@ -5,7 +5,9 @@ extension MemberIdentity {
     package func hello(to peer: MemberID, on channel: PeerChannel, _ local: LocalHello) -> Hello {
         guard let address else { preconditionFailure("a single node has no peers") }
         var features: HelloFeatures = rootTokenFeatures.union(apiAddress.isSecure ? [.own, .https] : .own)
-        if local.lastPeerAddress != nil { features.insert(.peerOnRecord) }
+        if let last = local.lastPeerAddress, local.peerAddresses.first.map({ HostPort.areSame($0, last) }) == true {
+            features.insert(.peerOnRecord)
+        }
         let sender = Hello.Sender(
             member: id, store: store, nodeName: nodeName, address: address.description,
             apiAddress: apiAddress.authority)

@@ -60,5 +60,23 @@ extension ProcessTests {
                 """)
             #expect(run.output == "1\n", "\(run.errors)")
         }
+
+        @Test(arguments: ["one", "three"]) func mistakenAddInAnotherClusterStopsNobody(name: String) throws {
+            let (api, peer, third) = (Ports.take(), Ports.take(), Ports.take())
+            let run = try run(
+                """
+                vikdb -node-id solo -addr 127.0.0.1:\(api) -replication-port \(peer) -cluster 127.0.0.1:\(peer) \
+                    -data-dir solo 2>solo.log &
+                start_second; start_first volume; vikdb put k v -endpoints 127.0.0.1:\(api) -timeout 1m >/dev/null
+                vikdb -node-id four -addr 127.0.0.1:\(Ports.take()) -replication-port \(third) -join $PEER \
+                    -data-dir four 2>/dev/null &
+                vikdb add four 127.0.0.1:\(third) >/dev/null
+                until vikdb transfer four >/dev/null 2>&1; do sleep 0.2; done
+                vikdb add \(name) 127.0.0.1:\(peer) >/dev/null
+                until grep -qs 'another cluster' solo.log; do sleep 0.1; done
+                vikdb put k new -endpoints 127.0.0.1:\(api) >/dev/null; vikdb get k -endpoints 127.0.0.1:\(api)
+                """)
+            #expect(run.output == "new\n", "\(run.errors)")
+        }
     }
 }

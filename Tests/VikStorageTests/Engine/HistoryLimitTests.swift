@@ -114,6 +114,28 @@ struct HistoryLimitTests {
         #expect(unreadable > 0)
     }
 
+    @Test func errorsWithASuccessBetweenThemCostNoHistory() throws {
+        var log = try HistoryLog(seed: 3)
+        try log.write(60, to: try open(.tinyWithHistory()))
+        var options = EngineOptions.tinyWithHistory()
+        options.blockCacheBytes = 0
+        let engine = try open(options)
+        let query = HistoryQuery(.range(RangeQuery(start: [], end: [], limit: 99, maxBytes: 9_999)), at: .index(9))
+        let largest = try disk.list("/db").filter { $0.hasSuffix(".sst") }.map { "/db/" + $0 }
+            .max { disk.contents(of: $0)!.count < disk.contents(of: $1)!.count }
+        var limits = HistoryLimits()
+        for seconds: UInt64 in [0, 61] {
+            limits.now = UnixTime(seconds: seconds)
+            engine.limitHistory(limits)
+            for isDamaged in [true, false] {
+                disk.corrupt(try #require(largest), at: 9, xor: 1)
+                let result = try engine.execute(query, in: engine.view())
+                if case .unreadable = result { #expect(isDamaged) } else { #expect(!isDamaged) }
+            }
+        }
+        #expect(oldest(engine) == 0)
+    }
+
     @Test func historyTableThatKeepsFailingIsDroppedAfterAMinute() throws {
         var log = try HistoryLog(seed: 3)
         try log.write(60, to: try open(.tinyWithHistory()))

@@ -10,7 +10,7 @@ struct PeerChecks {
         var refreshAt: NodeInstant = .start
     }
 
-    /// A report changes only with a check or a restart, both of which this node normally notices.
+    /// Except for findings from failed reads, a report changes only with a check or a restart, which this node notices.
     private static let refreshInterval: NodeDuration = .seconds(30)
     private static let replyTimeout: NodeDuration = .seconds(10)
 
@@ -37,9 +37,9 @@ struct PeerChecks {
     }
 
     /// Whether to request the member's report now. If so, the request counts as sent.
-    mutating func beginRequest(to member: MemberID, isCheckRunning: Bool, now: NodeInstant) -> Bool {
+    mutating func beginRequest(to member: MemberID, isUrgent: Bool, now: NodeInstant) -> Bool {
         var peer = peers[member] ?? Peer()
-        guard isCheckRunning || now >= peer.refreshAt || peer.waitingSince != nil else { return false }
+        guard isUrgent || now >= peer.refreshAt || peer.waitingSince != nil else { return false }
         peer.waitingSince = peer.waitingSince ?? now
         peers[member] = peer
         return true

@@ -51,18 +51,6 @@ package struct BackgroundJob: Sendable {
     }
 }
 
-/// A read that has kept a merge or flush from finishing.
-package struct MergeFailure: Equatable, Sendable {
-    package let error: StorageError
-    /// How much that attempt had read.
-    package let wastedBytes: UInt64
-
-    package init(error: StorageError, wastedBytes: UInt64) {
-        self.error = error
-        self.wastedBytes = wastedBytes
-    }
-}
-
 extension Engine {
     /// Returns the next job, or nil if there is none. Dropping history comes first, then flushes, pruning history,
     /// merges and file removal.

@@ -334,6 +334,18 @@ struct TableMaintenance {
     }
 }
 
+/// A read that has kept a merge or flush from finishing.
+package struct MergeFailure: Equatable, Sendable {
+    package let error: StorageError
+    /// How much that attempt had read.
+    package let wastedBytes: UInt64
+
+    package init(error: StorageError, wastedBytes: UInt64) {
+        self.error = error
+        self.wastedBytes = wastedBytes
+    }
+}
+
 extension StorageError {
     /// Whether reading a table went wrong. That includes a new one, whose footer is read before the manifest names it.
     fileprivate var isFailedReadOfTable: Bool {

@@ -25,7 +25,11 @@ package struct ChosenWrites {
 
     /// Call it for each write from the first to the last of the versions, key by key, and newest first.
     package mutating func note(writeOf key: VikBytes, at index: UInt64) {
-        if key != self.key { (self.key, hasOtherWrite, seriesStart) = (key, false, nil) }
+        if key != self.key {
+            self.key = key
+            hasOtherWrite = false
+            seriesStart = nil
+        }
         guard versions.contains(index) else {
             if !hasOtherWrite, let seriesStart { fates[key] = .returns(to: seriesStart - 1) }
             hasOtherWrite = true

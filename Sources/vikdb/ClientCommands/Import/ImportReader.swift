@@ -81,7 +81,8 @@ package struct ImportReader {
             } catch {
                 throw failure(error, in: splitter.object)
             }
-            (pending, offset) = ([], 0)
+            pending = []
+            offset = 0
             try readMore()
         }
     }

@@ -7,7 +7,13 @@ extension Response {
     package static func clusterStatus(_ status: NodeStatus) -> Response {
         .json(capacity: 384) { json in
             json.field("replication", status.isReplicated)
-            if status.isReplicated { json.writeReplication(of: status) } else { json.field("mode", "single-node") }
+            if status.isReplicated {
+                json.writeReplication(of: status)
+            } else {
+                json.field("mode", "single-node")
+                if status.isHalted { json.field("halted", true) }
+                json.field("trouble", ifPresent: status.trouble)
+            }
             if status.clusterFingerprint != 0 {
                 json.field("cluster", WatchPosition.text(ofCluster: status.clusterFingerprint))
             }

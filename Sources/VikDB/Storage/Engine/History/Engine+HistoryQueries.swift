@@ -15,8 +15,10 @@ extension Engine {
             let oldestAllowed = max(oldestIndex(in: view), floor)
             let wallTime = published.withLock { $0.history.wallTime }
             // The view's own state can always be read, whatever the floor.
-            return try stateMachine.read(
+            let result: HistoryResult = try stateMachine.read(
                 query, in: view, oldest: min(view.index, oldestAllowed), isStale: isStale, now: wallTime)
+            published.withLock { $0.history.noteSuccess() }
+            return result
         } catch {
             guard let table = historyTable(causing: error, in: view) else { throw error }
             // Even a wrong checksum may come from one bad read of an intact file.

@@ -20,7 +20,7 @@ struct HistoryState {
 
     /// Errors of history tables that have not been logged yet.
     var damage: [StorageError] = []
-    /// The times of the first and the latest error in the current series of errors that are not damage.
+    /// The times of the first and the latest error in the current series of errors, which a successful query ends.
     private var failing: (since: UnixTime, last: UnixTime)?
     /// The first error of that series, until it is logged.
     var readError: StorageError?
@@ -63,6 +63,8 @@ struct HistoryState {
         failing = hasLasted ? nil : (since: series.since, last: now)
         return hasLasted
     }
+
+    mutating func noteSuccess() { failing = nil }
 
     mutating func note(_ error: StorageError) {
         if damage.count < Self.maxUnlogged, !damage.contains(error) { damage.append(error) }

@@ -137,8 +137,7 @@ import VikWire
             var alone = NodeStatus(isReplicated: false, nodeID: "")
             alone.trouble = "bad\u{1}\"disk\\"
             gateway.service.status = alone
-            #expect(
-                client.request("GET", "/cluster/status")?.text == #"{"replication":false,"mode":"single-node"}"#)
+            #expect(client.request("GET", "/cluster/status")?.json["trouble"] as? String == alone.trouble)
             let health = try #require(client.request("GET", "/health"))
             #expect(health.status == 503)
             #expect(health.json["role"] as? String == "single-node")

@@ -204,7 +204,10 @@ extension Simulation {
         coverage[.durabilityChecks] += 1
         let holders = voters.count { node in
             guard !node.hasLostDisk else { return hasAcknowledged(entry, node.member) }
-            guard let recovered = durableLog(on: node.disk) else { return false }
+            // A log in which a test has flipped a bit does not open, whatever was synced.
+            guard let recovered = durableLog(on: node.disk) else {
+                return hasPlantedFault && hasAcknowledged(entry, node.member)
+            }
             let run = recovered.termRuns.last { $0.firstIndex <= entry.index }
             if recovered.lastIndex >= entry.index, run?.term == entry.term { return true }
             // Compacted, or part of a snapshot.

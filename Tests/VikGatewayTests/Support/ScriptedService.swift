@@ -183,7 +183,11 @@ final class ScriptedService: KeyValueService {
 
     func read(_ query: Query, _ options: ReadOptions, for caller: Caller<ReadOutcome>) {
         reply(caller) { state in
-            if case .served(let result, let index) = state.dictated { return .served(result, index: index) }
+            if case .served(let result, let index) = state.dictated {
+                // A node would wait for the next change, and a reader that got a reply at once would never rest.
+                if case .changes(index?, _) = query { return .notServed(.overloaded) }
+                return .served(result, index: index)
+            }
             if case .notServed(let rejection) = state.dictated { return .notServed(rejection) }
             state.consistencies.append(options.consistency)
             switch query {

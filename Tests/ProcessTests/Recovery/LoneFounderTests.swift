@@ -62,7 +62,9 @@ extension ProcessTests {
         }
 
         @Test(arguments: ["one", "three"]) func mistakenAddInAnotherClusterStopsNobody(name: String) throws {
-            let (api, peer, third) = (Ports.take(), Ports.take(), Ports.take())
+            let api = Ports.take()
+            let peer = Ports.take()
+            let third = Ports.take()
             let run = try run(
                 """
                 vikdb -node-id solo -addr 127.0.0.1:\(api) -replication-port \(peer) -cluster 127.0.0.1:\(peer) \

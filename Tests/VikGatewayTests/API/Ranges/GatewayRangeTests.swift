@@ -31,8 +31,8 @@ import VikWire
                     #expect((page.json["more"] as? Bool ?? false) == (path != nil))
                     if let path {
                         #expect(path.contains("encoding=base64"))
-                        let limits = start.contains("limit=7") && !path.contains("limit=7&consistency=stale")
-                        #expect(!limits, "\(path)")
+                        let isKept = path.contains("limit=7&") && path.contains("&consistency=stale")
+                        #expect(isKept == start.contains("limit=7"), "\(path)")
                         let next = try #require(page.json["next"] as? String)
                         #expect(sorted.contains(next))
                     }

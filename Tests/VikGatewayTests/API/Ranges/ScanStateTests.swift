@@ -107,7 +107,7 @@ import VikWire
         }
     }
 
-    @Test(arguments: [#""op":"touch""#, #""op":"put","value":"""#])
+    @Test(arguments: [#""op":"touch","any_version":true"#, #""op":"put","value":"""#])
     func laterPageGivesTheTimeThatAKeyHasLeftNow(operation: String) throws {
         try withNode { node in
             func write(_ operation: String, ttl: Int) throws {

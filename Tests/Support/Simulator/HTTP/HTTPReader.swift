@@ -107,18 +107,20 @@ final class HTTPReader {
                 return page(path, of: prefix, at: workload.anyNode(), (index, items))
             }
             let expected = workload.model.range(from: prefix, to: prefix + "~", at: index)
-            // A page from history counts the time left from its own moment.
-            func comparable(_ text: String) -> Substring {
-                guard target.contains("&pages="), let field = text.firstRange(of: #""expires_in":"#) else {
-                    return text[...]
+            func hasMetadata(_ item: String, of key: String) -> Bool {
+                guard let stored = workload.model.get(key, at: index) else { return false }
+                let json: String = stored.metadata.json
+                guard target.contains("&pages="), let field = json.firstRange(of: #","expires_in":"#) else {
+                    return item.hasSuffix(json)
                 }
-                return text[..<field.upperBound]
+                // A page from history gives an expiring key its present lifetime, which a later put may have removed.
+                let isRewritten: Bool = workload.model.get(key, at: .max)?.version != stored.version
+                return item.contains(json[..<(isRewritten ? field.lowerBound : field.upperBound)])
             }
             guard items.count == expected.count,
-                zip(items, expected).allSatisfy({ [workload] in
+                zip(items, expected).allSatisfy({
                     $0.string("key") == $1.key.base64 && $0.string("value") == $1.value.base64
-                        && comparable($0).hasSuffix(
-                            comparable(workload.model.get($1.key, at: index)?.metadata.json ?? "?"))
+                        && hasMetadata($0, of: $1.key)
                 })
             else { return workload.fail(call, response, "but the state has \(expected.count) keys") }
             next()

@@ -137,7 +137,8 @@ final class SimulatedConnection: ChannelOutboundHandler {
         if kernel.readableBytes == 0 { kernel = ByteBuffer() }
         receivedBytes += count
         let breaks = receivedBytes == trouble.breaksInResponse
-        if unsentBytes > 0 { atGateway { [self] _ in fillKernel() } }
+        // An empty write, by which the gateway awaits a flush, may be all that is left.
+        if !unsent.isEmpty { atGateway { [self] _ in fillKernel() } }
         receive(bytes)
         if breaks { breakOff() } else { scheduleRead() }
     }

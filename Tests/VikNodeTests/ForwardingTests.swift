@@ -45,7 +45,7 @@ import VikWire
         let requestID = node.propose(Self.put())
         node.run()
         let write = try #require(Self.sent(by: node).first)
-        #expect(write.kind == .command && write.payload == Self.put().payload)
+        #expect(write.proposal.kind == .command && write.proposal.payload == Self.put().payload)
         // No other member can respond to it.
         node.step(.forwardedReply(ForwardedReply(id: write.id, outcome: .applied(7))), from: 3)
         #expect(node.outcome(of: requestID) == nil)
@@ -181,7 +181,7 @@ import VikWire
         _ = node.put("small", bytes: 1, forwards: true)
         node.run()
         var sent = Self.sent(by: node)
-        #expect(sent.map { $0.payload.readableBytes > 1_000 } == [true, true, false])
+        #expect(sent.map { $0.proposal.payload.readableBytes > 1_000 } == [true, true, false])
         while let write = sent.popLast() {
             node.step(.forwardedReply(ForwardedReply(id: write.id, outcome: .applied(9))), from: 2)
             sent += Self.sent(by: node)
@@ -195,7 +195,7 @@ import VikWire
         let write = Self.put(1_000).payload
         var reader = ForwardedWrite(
             id: 2, kind: .transaction, payload: Transaction(then: [.delete(key: [1])]).encoded())
-        reader.reads = TransactionReads(then: [.init(key: [1], place: 0)], maxBytes: 1 << 20)
+        reader.proposal.reads = TransactionReads(then: [.init(key: [1], place: 0)], maxBytes: 1 << 20)
         for write in [ForwardedWrite(id: 1, kind: .command, payload: write), reader] {
             node.step(.forwardedWrite(write), from: 3)
         }
@@ -277,7 +277,7 @@ import VikWire
         for _ in 0..<500 { _ = node.propose(proposal) }
         node.run()
         let sent = Self.sent(by: node)
-        let shares = sent.compactMap { $0.reads?.maxBytes }
+        let shares = sent.compactMap { $0.proposal.reads?.maxBytes }
         #expect(shares.count == 500 && shares[0] == WireLimits.maxTransactionReadBytes)
         #expect(shares.reduce(0, +) < 32 << 20)
         for write in sent {
@@ -285,7 +285,7 @@ import VikWire
         }
         _ = node.propose(proposal)
         node.run()
-        #expect(Self.sent(by: node).first?.reads?.maxBytes == WireLimits.maxTransactionReadBytes)
+        #expect(Self.sent(by: node).first?.proposal.reads?.maxBytes == WireLimits.maxTransactionReadBytes)
     }
 
     /// The client's reads run on the node that decides the transaction.

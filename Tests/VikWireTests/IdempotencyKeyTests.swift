@@ -42,7 +42,8 @@ import VikWire
         let key = IdempotencyKey("k", fingerprinting: command.encoded())
         let proposal = Proposal(.lease, key.marking(command.encoded()))
         #expect(try LeaseCommand(from: proposal.payload) == command)
-        #expect(try LeaseCommand.idempotencyKey(in: proposal.payload) == key)
+        var rest = proposal.payload
+        #expect(try LeaseCommand.removePrefixes(from: &rest).key == key)
     }
 
     @Test func aRenewalCannotHaveAKey() {

@@ -242,8 +242,8 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
     /// Hands a request's step to the node, whose reply goes to the connection at `slot`.
     func submit(_ step: RequestStep, slot: Int) throws(HTTPFailure) {
         switch step {
-        case .respond: break
-        case .write(let proposal, _):
+        case .respond, .write: break
+        case .propose(let proposal, _):
             slots.noteSubmission(slot: slot, at: now)
             service.write(proposal, for: Caller(sinks.writes, requestID: slots.beginRequest(slot: slot)))
         case .query(let query, var options, isLarge: false, _):

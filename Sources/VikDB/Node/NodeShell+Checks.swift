@@ -19,7 +19,7 @@ extension NodeShell {
     }
 
     private func proposeCheck() -> (index: LogIndex, term: Term)? {
-        guard let (index, term) = core.propose([Proposal(.noOp, ByteBuffer())]) else { return nil }
+        guard let (index, term) = core.propose([.noOp]) else { return nil }
         checks.proposed = index
         return (index, term)
     }

@@ -26,13 +26,12 @@ extension NodeShell {
     func forward(_ write: ClientWrite, to leader: MemberID) {
         guard phase == .running else { return reject(write, .stopping) }
         status.metrics.forwardedWrites += 1
-        let proposal = write.proposal
-        var reads = proposal.reads
-        if let wanted = reads?.maxBytes { reads?.maxBytes = min(wanted, forwarded.transactionReadBytes) }
+        var proposal = write.proposal
+        if let wanted = proposal.reads?.maxBytes {
+            proposal.reads?.maxBytes = min(wanted, forwarded.transactionReadBytes)
+        }
         let id = forwarded.add(write, to: leader, now: now, deadline: now + options.requestWait)
-        let message = ForwardedWrite(
-            id: id, kind: proposal.kind, payload: proposal.payload, reads: reads, stamp: proposal.stamp)
-        peers.send(.forwardedWrite(message), to: leader)
+        peers.send(.forwardedWrite(ForwardedWrite(id: id, proposal)), to: leader)
     }
 
     func receive(_ reply: ForwardedReply, from member: MemberID) {
@@ -72,10 +71,7 @@ extension NodeShell {
         guard core.isLeader else {
             return replies.append(.notApplied(.notLeader(leader: nil)), to: caller)
         }
-        var proposal = Proposal(write.kind, write.payload)
-        proposal.reads = write.reads
-        proposal.stamp = write.stamp
-        admitWrite(proposal, caller)
+        admitWrite(write.proposal, caller)
     }
 
     func reply(_ replies: [Reply<WriteOutcome>], toForwardedBy member: MemberID) {

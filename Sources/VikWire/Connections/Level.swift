@@ -52,24 +52,3 @@ package enum Level: UInt16, Comparable, CaseIterable, CustomStringConvertible, S
     /// The maximum number of value bytes that one transaction may compare by range.
     package var maxRangeBytes: Int { 4 << 20 }
 }
-
-extension Proposal {
-    /// The lowest level at which the log may contain this proposal.
-    package var level: Level {
-        switch kind {
-        case .noOp, .command, .configuration: .first
-        case .transaction: max(reads?.hasRanges == true ? .leaseIDs : .first, Transaction.level(of: payload))
-        case .lease where LeaseCommand.choosesID(payload): .leaseIDs
-        case .lease: Principal.precedes(payload) ? .tokens : hasFingerprint ? .cleanup : .lifetimes
-        case .token: (try? TokenCommand(from: payload))?.rights?.level ?? .tokens
-        case .history: HistoryCommand.level(of: payload)
-        case .archive: ArchiveCommand.level(of: payload)
-        case .clock: .lifetimes
-        case .cleanup: .cleanup
-        }
-    }
-
-    private var hasFingerprint: Bool {
-        (kind == .transaction || kind == .lease) && IdempotencyKey.hasFingerprint(payload)
-    }
-}

@@ -49,11 +49,11 @@ package enum ArchiveCommand: Equatable, Sendable {
         case withdrawn = 4
     }
 
-    /// The lowest level that allows this payload.
-    package static func level(of payload: ByteBuffer) -> Level {
-        switch payload.getInteger(at: payload.readerIndex).flatMap(Kind.init) {
-        case .archivedWithBackup, .withdrawn: .backupReports
-        case .archived, .stopMonitoring, nil: .archive
+    /// The lowest level that allows it.
+    package var level: Level {
+        switch self {
+        case .archived(_, .some), .withdrawn: .backupReports
+        case .archived, .stopMonitoring: .archive
         }
     }
 

@@ -92,6 +92,19 @@ public enum Command {
         return try outcome.get()
     }
 
+    /// The same for a command that this process has encoded or validated.
+    package static func forEachOperation(
+        inValid payload: ByteBuffer, _ body: (_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer?) -> Void
+    ) {
+        let outcome: Result<Int, WireError> = payload.withUnsafeReadableBytes { walk($0) { body($1, $2) } }
+        if case .failure(let error) = outcome { preconditionFailure("an invalid command was proposed: \(error)") }
+    }
+
+    /// As many as the payload announces.
+    package static func operationCount(of payload: ByteBuffer) -> Int {
+        Int(payload.getInteger(at: payload.readerIndex) ?? UInt32(0))
+    }
+
     /// The number of operations, or the error that ``forEachOperation(in:_:)`` would throw.
     static func check(_ payload: UnsafeRawBufferPointer) -> Result<Int, WireError> {
         walk(payload) { _, _, _ in }

@@ -35,58 +35,6 @@ package enum EntryKind: UInt8, Sendable {
     package var mayHaveAuthor: Bool { self == .command || self == .transaction || self == .lease }
 }
 
-/// The contents of an entry that has not been assigned a log position yet.
-package struct Proposal: Sendable {
-    package var kind: EntryKind
-    package var payload: ByteBuffer
-    /// A transaction's reads. They are not part of the entry.
-    package var reads: TransactionReads?
-    /// Whether a follower may forward the proposal to the leader.
-    package var mayBeForwarded = false
-    /// Whether the gateway sends the write again if its outcome is unknown, because it cannot do harm twice.
-    package var mayBeResent = false
-    /// Whether the entry names the stamp's token as its author. Set by the leader.
-    package var recordsAuthor = false
-    package var stamp = AuthorizationStamp.none
-
-    /// The memory that the proposal holds until its client gets a response.
-    package var bytes: Int { payload.readableBytes + (reads?.keyBytes ?? 0) }
-
-    package init(_ kind: EntryKind, _ payload: ByteBuffer) {
-        self.kind = kind
-        self.payload = payload
-    }
-
-    package init(_ command: LeaseCommand) {
-        self.init(.lease, command.encoded())
-    }
-
-    package init(_ command: TokenCommand) {
-        self.init(.token, command.encoded())
-    }
-
-    package init(_ command: HistoryCommand) {
-        self.init(.history, command.encoded())
-    }
-
-    package init(_ command: ArchiveCommand) {
-        self.init(.archive, command.encoded())
-    }
-
-    package init(_ entry: ClockEntry) {
-        self.init(.clock, entry.encoded())
-    }
-
-    package init(_ entry: CleanupEntry) {
-        self.init(.cleanup, entry.encoded())
-    }
-
-    package init(_ transaction: Transaction, reads: TransactionReads? = nil) {
-        self.init(.transaction, transaction.encoded())
-        self.reads = reads
-    }
-}
-
 /// One entry of the replicated log: the same bytes on the wire and on disk, encoded once.
 ///
 /// `bytes` is a slice that usually shares its storage with the other entries of its batch.

@@ -27,8 +27,13 @@ package enum HistoryCommand: Equatable, Sendable {
         case runLabel = 4
     }
 
-    static func level(of payload: ByteBuffer) -> Level {
-        payload.getInteger(at: payload.readerIndex) == Kind.runLabel.rawValue ? .labelRuns : .history
+    var level: Level { if case .runLabel = self { .labelRuns } else { .history } }
+
+    var isLabel: Bool {
+        switch self {
+        case .label, .runLabel: true
+        case .forget, .compact: false
+        }
     }
 
     package func encoded() -> ByteBuffer {

@@ -58,11 +58,14 @@ package struct IdempotencyKey: Equatable, Sendable {
 
     /// - Parameter request: a payload that represents the client's request.
     package init(_ bytes: [UInt8], for request: ByteBuffer, since: LogIndex = 0, _ memory: Memory = Memory()) {
-        let checksum = UInt64(Checksum.crc32(request)) << 32 | UInt64(request.readableBytes)
-        self.init(bytes, checksum: checksum, since: since, memory)
+        self.init(bytes, checksum: Self.checksum(of: request), since: since, memory)
     }
 
-    private init(_ bytes: [UInt8], checksum: UInt64, since: LogIndex, _ memory: Memory) {
+    static func checksum(of request: ByteBuffer) -> UInt64 {
+        UInt64(Checksum.crc32(request)) << 32 | UInt64(request.readableBytes)
+    }
+
+    init(_ bytes: [UInt8], checksum: UInt64, since: LogIndex, _ memory: Memory) {
         self.bytes = bytes
         self.checksum = checksum
         self.since = since
@@ -71,12 +74,10 @@ package struct IdempotencyKey: Equatable, Sendable {
 
     /// The size of the prefix that precedes the payload.
     package var encodedBytes: Int {
-        Self.headerBytes + bytes.count + (fingerprint.map { $0.digest.count + 2 + $0.continuation.count } ?? 0)
+        Self.headerBytes + bytes.count + (fingerprint.map { Fingerprint.digestBytes + 2 + $0.continuation.count } ?? 0)
     }
 
-    /// Returns the payload prefixed with this key.
-    package func marking(_ write: ByteBuffer) -> ByteBuffer {
-        var payload = ByteBufferAllocator().buffer(capacity: encodedBytes + write.readableBytes)
+    package func write(into payload: inout ByteBuffer) {
         payload.writeMultipleIntegers(
             fingerprint == nil ? Self.layout : Self.fingerprintLayout, since.rawValue,
             UInt32(memory.maxAge.milliseconds), memory.maxKeys, UInt32(memory.minAge.milliseconds), checksum,
@@ -87,18 +88,6 @@ package struct IdempotencyKey: Equatable, Sendable {
             payload.writeInteger(UInt16(fingerprint.continuation.count))
             payload.writeBytes(fingerprint.continuation)
         }
-        payload.writeImmutableBuffer(write)
-        return payload
-    }
-
-    /// The size of the key at the front of a payload, without decoding it; 0 if there is none.
-    static func encodedBytes(in payload: ByteBuffer) -> Int {
-        let start = payload.readerIndex
-        guard hasFingerprint(payload) || payload.getInteger(at: start) == layout else { return 0 }
-        let count = headerBytes + Int(payload.getInteger(at: start + headerBytes - 1) ?? UInt8(0))
-        guard hasFingerprint(payload) else { return count }
-        let continuation: UInt16 = payload.getInteger(at: start + count + Fingerprint.digestBytes) ?? 0
-        return count + Fingerprint.digestBytes + 2 + Int(continuation)
     }
 
     static func hasFingerprint(_ payload: ByteBuffer) -> Bool {

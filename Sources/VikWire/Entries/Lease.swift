@@ -23,7 +23,23 @@ package enum LeaseCommand: Equatable, Sendable {
         case grantChosen = 4
     }
 
+    var level: Level { if case .grantChosen = self { .leaseIDs } else { .lifetimes } }
+
+    var encodedBytes: Int {
+        switch self {
+        case .grant, .end: 3 + 8
+        case .grantChosen: 3 + 2 * 8
+        case .renew(let leases): 3 + leases.count * 8
+        }
+    }
+
     package func encoded() -> ByteBuffer {
+        var buffer = ByteBufferAllocator().buffer(capacity: encodedBytes)
+        write(into: &buffer)
+        return buffer
+    }
+
+    func write(into buffer: inout ByteBuffer) {
         let (kind, numbers): (Kind, [UInt64]) =
             switch self {
             case .grant(let ttl): (.grant, [ttl.milliseconds])
@@ -31,15 +47,8 @@ package enum LeaseCommand: Equatable, Sendable {
             case .renew(let leases): (.renew, leases.map(\.rawValue))
             case .end(let lease): (.end, [lease.rawValue])
             }
-        var buffer = ByteBuffer()
         buffer.writeMultipleIntegers(kind.rawValue, UInt16(numbers.count))
         for number in numbers { buffer.writeInteger(number) }
-        return buffer
-    }
-
-    static func choosesID(_ payload: ByteBuffer) -> Bool {
-        let start = payload.readerIndex + (Principal.precedes(payload) ? Principal.encodedBytes : 0)
-        return payload.getInteger(at: start) == Kind.grantChosen.rawValue
     }
 
     /// Removes and returns what precedes the command in a lease entry's payload.
@@ -48,12 +57,6 @@ package enum LeaseCommand: Equatable, Sendable {
     ) throws(WireError) -> (principal: Principal?, key: IdempotencyKey?) {
         let principal = try Principal.remove(from: &payload)
         return (principal, IdempotencyKey.hasFingerprint(payload) ? try IdempotencyKey.remove(from: &payload) : nil)
-    }
-
-    /// The idempotency key in a lease entry's payload, if it has one.
-    package static func idempotencyKey(in payload: ByteBuffer) throws(WireError) -> IdempotencyKey? {
-        var payload = payload
-        return try removePrefixes(from: &payload).key
     }
 
     package init(from payload: ByteBuffer) throws(WireError) {
@@ -86,13 +89,6 @@ package enum LeaseCommand: Equatable, Sendable {
         let leases = numbers.map(LeaseID.init(rawValue:))
         for lease in leases { try lease.checkLimit() }
         self = kind == .renew ? .renew(leases) : .end(leases[0])
-    }
-}
-
-extension Proposal {
-    package var renewsLeases: Bool {
-        guard kind == .lease, case .renew = try? LeaseCommand(from: payload) else { return false }
-        return true
     }
 }
 

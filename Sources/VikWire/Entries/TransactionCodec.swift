@@ -18,7 +18,6 @@ extension Transaction {
         layout, layoutWithLifetimes, blindLayout, layoutWithCounters, layoutWithRanges, layoutWithEtcdVersions,
     ]
     private static let headerBytes = 7
-    private static let thenCountOffset = 3
     private static let conditionHeaderBytes = 8
     private static let valueTest: UInt8 = 4
     private static let counterTest: UInt8 = 5
@@ -34,72 +33,24 @@ extension Transaction {
     /// The size of the limit that precedes a range's end key.
     private static let limitBytes = 2
 
-    /// The lowest level at which the log may contain this payload.
-    package static func level(of payload: ByteBuffer) -> Level {
-        if Principal.precedes(payload) {
-            var rest = payload
-            rest.moveReaderIndex(forwardBy: min(Principal.encodedBytes, rest.readableBytes))
-            return max(.tokens, level(of: rest))
-        }
-        let start = payload.readerIndex + IdempotencyKey.encodedBytes(in: payload)
-        switch payload.getInteger(at: start) as UInt8? {
-        case layoutWithEtcdVersions: return .safeDefaults
-        case layoutWithRanges: return .leaseIDs
-        case layoutWithCounters: return .counters
-        default: break
-        }
-        return switch payload.getInteger(at: payload.readerIndex) as UInt8? {
-        case IdempotencyKey.fingerprintLayout: .cleanup
-        case IdempotencyKey.layout, blindLayout: .idempotencyKeys
-        case layoutWithLifetimes: .lifetimes
-        default: .transactions
-        }
-    }
-
-    /// A transaction that does what `command` does if all conditions hold.
-    ///
-    /// - Parameter lifetime: the lifetime of the keys that the command puts.
-    package static func encoded(
-        if conditions: [Condition], _ command: ByteBuffer, _ lifetime: Lifetime = .unlimited
-    ) -> ByteBuffer {
-        guard lifetime == .unlimited else {
-            var then: [Operation] = []
-            _ = try? Command.forEachOperation(in: command) { _, key, value in
-                then.append(value.map { .put(key: Array(key), value: Array($0), lifetime) } ?? .delete(key: Array(key)))
-            }
-            return Transaction(conditions: conditions, then: then).encoded()
-        }
-        // The command's operations are copied verbatim.
-        let count: UInt32 = command.getInteger(at: command.readerIndex)!
-        var buffer = Transaction(conditions: conditions, then: []).encoded(room: command.readableBytes)
-        buffer.setInteger(UInt16(count), at: buffer.readerIndex + thenCountOffset)
-        buffer.writeImmutableBuffer(
-            command.getSlice(
-                at: command.readerIndex + Command.headerBytes, length: command.readableBytes - Command.headerBytes)!)
+    package func encoded() -> ByteBuffer {
+        var buffer = ByteBufferAllocator().buffer(capacity: encodedBytes)
+        principal?.write(into: &buffer)
+        idempotencyKey?.write(into: &buffer)
+        writeBody(into: &buffer)
         return buffer
     }
 
-    /// A transaction that is exactly equivalent to `command`.
-    package static func encoded(_ command: ByteBuffer) -> ByteBuffer {
-        var buffer = encoded(if: [], command)
-        buffer.setInteger(blindLayout, at: buffer.readerIndex)
-        return buffer
+    /// Writes what follows the principal and the idempotency key.
+    func writeBody(into buffer: inout ByteBuffer) {
+        writeHead(into: &buffer)
+        for operation in then { operation.write(into: &buffer) }
+        for operation in otherwise { operation.write(into: &buffer) }
     }
 
-    /// - Parameter room: extra capacity to reserve after the payload, in bytes.
-    package func encoded(room: Int = 0) -> ByteBuffer {
-        if let principal {
-            var transaction = self
-            transaction.principal = nil
-            return principal.marking(transaction.encoded(room: room))
-        }
-        if let idempotencyKey {
-            var transaction = self
-            transaction.idempotencyKey = nil
-            return idempotencyKey.marking(transaction.encoded(room: room))
-        }
-        var buffer = ByteBufferAllocator().buffer(capacity: encodedBytes + room)
-        let level = max(conditions.level, then.level, otherwise.level)
+    /// Writes the part of the body that precedes the operations.
+    func writeHead(into buffer: inout ByteBuffer) {
+        let level = contentLevel
         precondition(!isBlind || level == .transactions, "a blind transaction has only plain puts and deletes")
         let layout =
             switch level {
@@ -111,28 +62,45 @@ extension Transaction {
             }
         buffer.writeMultipleIntegers(layout, UInt16(conditions.count), UInt16(then.count), UInt16(otherwise.count))
         for condition in conditions { condition.write(into: &buffer) }
-        for operation in then { operation.write(into: &buffer) }
-        for operation in otherwise { operation.write(into: &buffer) }
-        return buffer
+    }
+
+    static func writePut(
+        key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer, _ lifetime: Lifetime, into buffer: inout ByteBuffer
+    ) {
+        guard lifetime != .unlimited else { return Command.writePut(key: key.bytes, value: value.bytes, into: &buffer) }
+        buffer.writeMultipleIntegers(limitedPutKind, UInt16(key.count), UInt32(Lifetime.byteCount + value.count))
+        buffer.writeBytes(key)
+        lifetime.write(into: &buffer)
+        buffer.writeBytes(value)
     }
 
     /// The length of the payload. A proposal must not exceed ``WireLimits/maxEntryPayloadBytes``.
     package var encodedBytes: Int {
-        (principal == nil ? 0 : Principal.encodedBytes) + (idempotencyKey?.encodedBytes ?? 0) + Self.headerBytes
-            + conditions.reduce(0) { $0 + Self.conditionHeaderBytes + $1.dataBytes }
-            + (then + otherwise).reduce(0) { $0 + Command.operationHeaderBytes + $1.dataBytes }
+        (principal == nil ? 0 : Principal.encodedBytes) + (idempotencyKey?.encodedBytes ?? 0) + bodyBytes
     }
+
+    var bodyBytes: Int {
+        [then, otherwise].joined().reduce(headBytes) { $0 + Command.operationHeaderBytes + $1.dataBytes }
+    }
+
+    var headBytes: Int { conditions.reduce(Self.headerBytes) { $0 + Self.conditionHeaderBytes + $1.dataBytes } }
 
     /// - Throws: `.unknown` for values that this build does not define, and `.truncated`, `.tooLarge` or `.invalid` if
     ///   the payload is malformed.
     package init(from payload: ByteBuffer) throws(WireError) {
-        var body = PayloadReader(rest: payload, keepsBytes: true)
+        var body = PayloadReader(rest: payload, keeps: .everything)
+        try self.init(from: &body)
+    }
+
+    /// Like ``init(from:)``, but all values are empty.
+    init(outlineOf payload: ByteBuffer) throws(WireError) {
+        var body = PayloadReader(rest: payload, keeps: .keys)
         try self.init(from: &body)
     }
 
     /// Validates a payload as ``init(from:)`` does, without copying keys and values.
     package static func check(_ payload: ByteBuffer) throws(WireError) {
-        var body = PayloadReader(rest: payload, keepsBytes: false)
+        var body = PayloadReader(rest: payload, keeps: .nothing)
         _ = try Transaction(from: &body)
     }
 
@@ -148,7 +116,7 @@ extension Transaction {
     package static func writes(
         in payload: ByteBuffer, for outcome: Decision.Outcome
     ) throws(WireError) -> (writes: [Write], isBlind: Bool) {
-        var body = PayloadReader(rest: payload, keepsBytes: false)
+        var body = PayloadReader(rest: payload, keeps: .nothing)
         let outline = try Transaction(from: &body)
         var rest: ByteBuffer = payload
         rest.moveReaderIndex(to: outcome == .then ? body.thenOffset : body.otherwiseOffset)
@@ -225,31 +193,7 @@ extension Transaction {
 extension [Transaction.Operation] {
     var deletedRanges: Int { count { if case .deleteRange = $0 { true } else { false } } }
     var increments: Int { count { if case .increment = $0 { true } else { false } } }
-    package var touches: Int { count { if case .touch = $0 { true } else { false } } }
-
-    /// The lowest level that has all these operations.
-    fileprivate var level: Level {
-        reduce(.transactions) { level, operation in
-            switch operation {
-            case .put(_, _, .unlimited), .delete, .deleteRange: level
-            case .put: Swift.max(level, .lifetimes)
-            case .increment, .touch: .counters
-            }
-        }
-    }
-}
-
-extension [Transaction.Condition] {
-    /// The lowest level that has all these conditions.
-    package var level: Level {
-        reduce(.transactions) { level, condition in
-            switch condition.test {
-            case .number(.etcdVersion, _, _): .safeDefaults
-            case .counter: Swift.max(level, .leaseIDs)
-            case .number, .value: condition.end == nil ? level : Swift.max(level, .leaseIDs)
-            }
-        }
-    }
+    package var touches: Int { count(where: \.traits.isTouch) }
 }
 
 extension Transaction.Condition {
@@ -342,13 +286,10 @@ extension Transaction.Operation {
 
     fileprivate func write(into buffer: inout ByteBuffer) {
         switch self {
-        case .put(let key, let value, .unlimited): Command.writePut(key: key, value: value, into: &buffer)
         case .put(let key, let value, let lifetime):
-            buffer.writeMultipleIntegers(
-                Transaction.limitedPutKind, UInt16(key.count), UInt32(Lifetime.byteCount + value.count))
-            buffer.writeBytes(key)
-            lifetime.write(into: &buffer)
-            buffer.writeBytes(value)
+            key.withUnsafeBytes { key in
+                value.withUnsafeBytes { Transaction.writePut(key: key, value: $0, lifetime, into: &buffer) }
+            }
         case .delete(let key): Command.writeDelete(key: key, into: &buffer)
         case .deleteRange(let start, let end, let limit):
             buffer.writeMultipleIntegers(
@@ -432,9 +373,11 @@ extension ByteBuffer {
 }
 
 private struct PayloadReader {
+    /// What is not kept is read as empty.
+    enum Kept { case nothing, keys, everything }
+
     var rest: ByteBuffer
-    /// If false, all keys and values are read as empty.
-    let keepsBytes: Bool
+    let keeps: Kept
     /// Whether puts may have a lifetime.
     var hasLifetimes = false
     /// Whether increments and touches may occur.
@@ -453,8 +396,9 @@ private struct PayloadReader {
         return numbers
     }
 
-    mutating func readBytes(length: Int) -> [UInt8]? {
-        keepsBytes ? rest.readBytes(length: length) : rest.readSlice(length: length).map { _ in [] }
+    mutating func readBytes(length: Int, isValue: Bool = false) -> [UInt8]? {
+        let isKept: Bool = isValue ? keeps == .everything : keeps != .nothing
+        return isKept ? rest.readBytes(length: length) : rest.readSlice(length: length).map { _ in [] }
     }
 
     mutating func readKey(_ length: UInt16) throws(WireError) -> [UInt8] {
@@ -469,7 +413,7 @@ private struct PayloadReader {
         guard length <= WireLimits.maxValueBytes else {
             throw .tooLarge(field: "value", value: UInt64(length), limit: UInt64(WireLimits.maxValueBytes))
         }
-        guard let value = readBytes(length: Int(length)) else { throw .truncated("value") }
+        guard let value = readBytes(length: Int(length), isValue: true) else { throw .truncated("value") }
         return value
     }
 }

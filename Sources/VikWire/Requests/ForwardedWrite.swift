@@ -4,22 +4,14 @@ import NIOCore
 package struct ForwardedWrite: Equatable, Sendable {
     /// Chosen by the follower; a process never reuses one.
     package var id: UInt64
-    /// Any kind that a client can write.
-    package var kind: EntryKind
-    package var payload: ByteBuffer
-    /// The reads that accompany a transaction.
-    package var reads: TransactionReads?
-    package var stamp: AuthorizationStamp
+    /// Of any kind that a client can write. Only its payload, reads and stamp are sent.
+    package var proposal: Proposal
 
-    package init(
-        id: UInt64, kind: EntryKind, payload: ByteBuffer, reads: TransactionReads? = nil,
-        stamp: AuthorizationStamp = .none
-    ) {
-        self.stamp = stamp
+    package init(id: UInt64, _ proposal: Proposal) {
         self.id = id
-        self.kind = kind
-        self.payload = payload
-        self.reads = reads
+        self.proposal = proposal
+        self.proposal.mayBeForwarded = false
+        self.proposal.mayBeResent = false
     }
 
     /// The size of the body without the stamp, the reads and the payload.
@@ -35,10 +27,10 @@ package struct ForwardedWrite: Equatable, Sendable {
 
     func writeBody(into buffer: inout ByteBuffer) {
         buffer.writeInteger(id)
-        stamp.write(after: kind.rawValue, into: &buffer)
-        buffer.writeInteger(UInt32(reads?.encodedBytes ?? 0))
-        reads?.write(into: &buffer)
-        buffer.writeImmutableBuffer(payload)
+        proposal.stamp.write(after: proposal.kind.rawValue, into: &buffer)
+        buffer.writeInteger(UInt32(proposal.reads?.encodedBytes ?? 0))
+        proposal.reads?.write(into: &buffer)
+        buffer.writeImmutableBuffer(proposal.payload)
     }
 
     init(from body: inout ByteBuffer) throws(WireError) {
@@ -48,31 +40,20 @@ package struct ForwardedWrite: Equatable, Sendable {
             throw .truncated("forwarded write")
         }
         let payload = body.readSlice(length: body.readableBytes)!
-        // Validate the payload before it reaches a log, as for the entries of an append.
-        var reads: TransactionReads?
-        switch EntryKind(rawValue: rawKind) {
-        case .command:
-            guard length == 0 else { throw .invalid("a command must not have reads") }
-            _ = try payload.withUnsafeReadableBytes { Command.check($0) }.get()
-        case .transaction:
-            let transaction = try Transaction(from: payload)
-            if length > 0 { reads = try TransactionReads(from: &readBytes, along: transaction) }
-        case .lease:
-            guard length == 0 else { throw .invalid("a lease command must not have reads") }
-            _ = try LeaseCommand(from: payload)
-        case .token:
-            guard length == 0 else { throw .invalid("a token command must not have reads") }
-            _ = try TokenCommand(from: payload)
-        case .history:
-            guard length == 0 else { throw .invalid("a history command must not have reads") }
-            if case .label = try HistoryCommand(from: payload) { throw .invalid("only a leader writes time labels") }
-        case .archive:
-            guard length == 0 else { throw .invalid("an archive command must not have reads") }
-            _ = try ArchiveCommand(from: payload)
-        case .noOp, .configuration, .clock, .cleanup, nil:
+        guard let kind = EntryKind(rawValue: rawKind), ![.noOp, .configuration, .clock, .cleanup].contains(kind) else {
             throw .unknown(field: "kind of a forwarded write", value: UInt64(rawKind))
         }
-        self.init(id: id, kind: EntryKind(rawValue: rawKind)!, payload: payload, reads: reads, stamp: stamp)
+        // Validate the payload before it reaches a log, as for the entries of an append.
+        var proposal = try Proposal(decoding: payload, as: kind)
+        guard proposal.outline != .upkeep else { throw .invalid("only a leader writes time labels") }
+        if length > 0 {
+            guard case .transaction(let outline) = proposal.outline else {
+                throw .invalid("only a transaction may have reads")
+            }
+            proposal.reads = try TransactionReads(from: &readBytes, along: outline)
+        }
+        proposal.stamp = stamp
+        self.init(id: id, proposal)
     }
 }
 

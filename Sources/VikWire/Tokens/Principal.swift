@@ -32,20 +32,14 @@ package struct Principal: Equatable, Sendable {
     /// Whether it may renew a lease or attach keys to it. Leases from before enforcement must keep working.
     package func mayUseLease(of owner: TokenID?) -> Bool { owner == nil || controlsLease(of: owner) }
 
-    /// Returns the payload prefixed with this principal.
-    package func marking(_ write: ByteBuffer) -> ByteBuffer {
-        var payload = ByteBufferAllocator().buffer(capacity: Self.encodedBytes + write.readableBytes)
+    package func write(into payload: inout ByteBuffer) {
         let flags = (isEnforced ? Self.enforcedFlag : 0) | (isAdmin ? Self.adminFlag : 0)
         payload.writeMultipleIntegers(Self.layout, flags, token.rawValue)
-        payload.writeImmutableBuffer(write)
-        return payload
     }
-
-    static func precedes(_ payload: ByteBuffer) -> Bool { payload.getInteger(at: payload.readerIndex) == layout }
 
     /// Removes and returns the principal at the front of a payload, if there is one.
     package static func remove(from payload: inout ByteBuffer) throws(WireError) -> Principal? {
-        guard precedes(payload) else { return nil }
+        guard payload.getInteger(at: payload.readerIndex) == layout else { return nil }
         guard let (_, flags) = payload.readMultipleIntegers(as: (UInt8, UInt8).self),
             let token: TokenID = payload.readInteger()
         else {

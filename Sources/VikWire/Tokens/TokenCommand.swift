@@ -53,11 +53,10 @@ package enum TokenCommand: Equatable, Sendable {
         }
     }
 
-    /// Whether a request that was allowed before the command in `payload` may be forbidden after it.
-    package static func mayRevoke(_ payload: ByteBuffer) -> Bool {
-        let kind = payload.getInteger(at: payload.readerIndex).flatMap(Kind.init)
-        return kind != .create && kind != .beginRotation
-    }
+    var level: Level { rights?.level ?? .tokens }
+
+    /// Whether a request that was allowed before the command may be forbidden after it.
+    package var mayRevoke: Bool { kind != .create && kind != .beginRotation }
 
     package func encoded() -> ByteBuffer {
         var buffer = ByteBuffer(integer: kind.rawValue)

@@ -17,7 +17,7 @@ final class RequestAccess {
     private(set) var requester = Requester.anonymous
     /// Who acted. A request may outlast its token, which must not make it anonymous afterwards.
     private(set) var actor = Requester.anonymous
-    /// The last step that was allowed, before ``seal(_:)``.
+    /// The last step that was allowed. A write is kept as it was sealed, so that its values are held only once.
     private(set) var step: RequestStep?
     /// How often the node has caught up for this request.
     var catchUps = 0
@@ -111,8 +111,7 @@ final class RequestAccess {
     ///
     /// - Parameter needsToken: whether the client would be rejected without its token.
     private func denialOfTokenChange(in step: RequestStep?, needsToken: Bool) -> HTTPFailure? {
-        guard case .write(let proposal, _) = step else { return nil }
-        guard let command = try? TokenCommand(from: proposal.payload) else { return nil }
+        guard let command = step?.tokenCommand else { return nil }
         if command == .setMode(.enforce) { return denialOfEnforcing() }
         return needsToken ? denialOfLockout(by: command) : nil
     }
@@ -214,7 +213,12 @@ final class RequestAccess {
     func seal(_ step: RequestStep) throws(HTTPFailure) -> RequestStep {
         sealedLimit = nil
         switch step {
-        case .write(let proposal, let then): return .write(try sealed(proposal), then: then)
+        case .write(var write, let then):
+            write.principal = principal
+            return keep(try context.seal(write), then)
+        case .propose(var proposal, let then):
+            try context.reseal(&proposal, for: principal)
+            return keep(proposal, then)
         case .administer(let request, let forwards, _, let then):
             return .administer(request, forwards: forwards, stamp: stamp, then: then)
         case .query(.history(var query), let options, let isLarge, let then) where policy.mode == .enforce:
@@ -225,14 +229,13 @@ final class RequestAccess {
         }
     }
 
-    private func sealed(_ proposal: consuming Proposal) throws(HTTPFailure) -> Proposal {
+    private func keep(_ proposal: consuming Proposal, _ then: @escaping RequestStep.Continuation<Written>)
+        -> RequestStep
+    {
         proposal.stamp = stamp
-        guard proposal.kind != .command, let principal, proposal.dependsOnPrincipal else { return proposal }
-        guard proposal.payload.readableBytes + Principal.encodedBytes <= WireLimits.maxEntryPayloadBytes else {
-            throw .tooLarge("with a token the request is too large", context.limits.batch)
-        }
-        proposal.payload = principal.marking(proposal.payload)
-        return proposal
+        let sealed = RequestStep.propose(proposal, then: then)
+        step = sealed
+        return sealed
     }
 
     /// Removes the leases and keys that the token may not see.
@@ -271,16 +274,10 @@ final class RequestAccess {
     }
 }
 
-extension Proposal {
-    /// Whether applying the entry depends on who sent it: leases and idempotency keys belong to tokens.
-    fileprivate var dependsOnPrincipal: Bool {
-        guard kind == .transaction else { return kind == .lease }
-        guard level >= .lifetimes else { return false }
-        var rest = payload
-        if (try? IdempotencyKey.remove(from: &rest)) != nil { return true }
-        guard let transaction = try? Transaction(from: payload) else { return false }
-        return (transaction.then + transaction.otherwise).contains {
-            if case .put(_, _, .leased) = $0 { true } else { false }
-        }
+extension RequestStep {
+    fileprivate var tokenCommand: TokenCommand? {
+        if case .write(let write, _) = self, case .token(let command) = write.body { return command }
+        if case .propose(let proposal, _) = self, case .token(let command) = proposal.outline { return command }
+        return nil
     }
 }

@@ -1,3 +1,4 @@
+import NIOCore
 import VikWire
 
 /// What each step of a request needs. The steps are checked, rather than the routes, so that no route can reach a key
@@ -10,7 +11,8 @@ extension Rights {
         guard !isAdmin else { return nil }
         switch step {
         case .respond, .report, .catchUp: return nil
-        case .write(let proposal, _): return missing(for: proposal)
+        case .write(let write, _): return missing(for: write.body)
+        case .propose(let proposal, _): return missing(for: proposal)
         case .query(let query, _, _, _): return missing(for: query)
         case .readFolder(let query, _): return missing(for: query.page())
         case .watch(let request, _, _): return request.filter.ranges.firstResult(missing(toRead:))
@@ -34,21 +36,35 @@ extension Rights {
         missing(toRead: read.key, to: read.end)
     }
 
-    private func missing(for proposal: Proposal) -> String? {
-        switch proposal.kind {
-        case .command:
-            var first: String?
-            let count = try? Command.forEachOperation(in: proposal.payload) { _, key, _ in
-                if first == nil { first = missing(toWrite: key) }
-            }
-            return count == nil ? Self.administering : first
-        case .transaction:
-            guard let transaction = try? Transaction(from: proposal.payload) else { return Self.administering }
-            return missing(for: transaction, proposal.reads)
+    private func missing(for body: Write.Body) -> String? {
+        switch body {
+        case .command(let command, let conditions, let lifetime):
+            conditions.firstResult { missing(toRead: $0.key, to: $0.end) } ?? missing(for: command, lifetime)
+        case .transaction(let transaction, let reads): missing(for: transaction, reads)
         // The owner is checked when the entry is applied.
-        case .lease: return nil
-        case .token, .history, .archive, .noOp, .configuration, .clock, .cleanup: return Self.administering
+        case .lease: nil
+        case .token, .history, .archive: Self.administering
         }
+    }
+
+    /// For a write that is checked again, because the tokens have changed since it was sealed.
+    private func missing(for proposal: Proposal) -> String? {
+        switch proposal.outline {
+        case .command: missing(for: proposal.payload, .unlimited)
+        case .transaction(let transaction): missing(for: transaction, proposal.reads)
+        case .lease: nil
+        case .token, .record, .upkeep: Self.administering
+        }
+    }
+
+    private func missing(for command: ByteBuffer, _ lifetime: Lifetime) -> String? {
+        let putsRevealState: Bool = Transaction.Operation.put(key: [], value: [], lifetime).traits.revealsState
+        var first: String?
+        Command.forEachOperation(inValid: command) { key, value in
+            if first == nil { first = missing(toWrite: key) }
+            if first == nil, value != nil, putsRevealState { first = missing(toRead: [UInt8](key)) }
+        }
+        return first
     }
 
     private func missing(for query: Query) -> String? {
@@ -66,18 +82,15 @@ extension Rights {
         }
     }
 
-    /// An operation whose result tells anything about its keys also reads them.
     private func missing(for operation: Transaction.Operation) -> String? {
-        switch operation {
-        case .increment(let key, _, _), .touch(let key, _, _), .put(let key, _, .kept):
-            return missing(toWrite: key) ?? missing(toRead: key)
-        case .put(let key, _, _), .delete(let key): return missing(toWrite: key)
-        case .deleteRange(let start, let end, _):
-            let range = KeyRange(start: start, end: end)
-            // Even an empty range takes an entry of the log.
-            guard !writable.isEmpty else { return "write " + Self.text(of: range) }
-            return writable.covers(range) ? missing(toRead: range) : "write " + Self.text(of: range)
+        guard case .deleteRange(let start, let end, _) = operation else {
+            let key = operation.key
+            return missing(toWrite: key) ?? (operation.traits.revealsState ? missing(toRead: key) : nil)
         }
+        let range = KeyRange(start: start, end: end)
+        // Even an empty range takes an entry of the log.
+        guard !writable.isEmpty, writable.covers(range) else { return "write " + Self.text(of: range) }
+        return missing(toRead: range)
     }
 
     private func missing(toRead key: [UInt8]) -> String? {

@@ -15,7 +15,7 @@ extension ClientRequest {
     /// - Throws: a response if `step` is a write, or a success that is taken back instead.
     func checkClient(before step: RequestStep, hasLeft: @autoclosure () -> Bool) throws(HTTPFailure) {
         switch step {
-        case .write where isForLeader && !handler.finishesWithoutClient && hasLeft(): throw .givenUp
+        case .propose where isForLeader && !handler.finishesWithoutClient && hasLeft(): throw .givenUp
         case .respond where dialect.needsCleanup:
             let undo = handler.takeUndo()
             guard !undo.isEmpty, hasLeft() else { return }
@@ -26,7 +26,8 @@ extension ClientRequest {
     }
 
     private func submitUnattended(_ transaction: Transaction) {
-        var proposal = context.forwarding(Proposal(transaction))
+        // It has a few keys, so it fits into an entry.
+        guard var proposal = try? context.seal(context.forwarding(.transaction(transaction))) else { return }
         proposal.stamp = access?.stamp ?? .none
         context.host.service.write(proposal, for: Caller(ReplySink { _ in }, requestID: 0))
     }

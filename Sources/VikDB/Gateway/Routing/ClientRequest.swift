@@ -44,7 +44,8 @@ final class ClientRequest {
         var heldBytes: Int {
             switch self {
             case .serve(let body): body.readableBytes
-            case .retake(.write(let proposal, _)): proposal.bytes
+            case .retake(.write(let write, _)): write.bytes
+            case .retake(.propose(let proposal, _)): proposal.bytes
             case .retake, .reject: 0
             }
         }
@@ -142,7 +143,10 @@ final class ClientRequest {
     ///
     /// - Throws: the denial.
     private func proceed(to step: RequestStep) throws(HTTPFailure) -> RequestStep {
-        guard let access = currentAccess() else { return enterState(for: step) }
+        guard let access = currentAccess() else {
+            guard case .write(let write, let then) = step else { return enterState(for: step) }
+            return enterState(for: .propose(try context.seal(write), then: then))
+        }
         if case .respond = step { return enterState(for: step) }
         guard try access.check(step, of: handler) == .allowed else { return catchUp(then: .retake(step)) }
         return enterState(for: try access.seal(step))
@@ -152,7 +156,8 @@ final class ClientRequest {
     private func enterState(for step: RequestStep) -> RequestStep {
         switch step {
         case .respond: state = .responding
-        case .write(let proposal, let then):
+        case .write: preconditionFailure("a write is sealed before it reaches the node")
+        case .propose(let proposal, let then):
             state = .writing(then: then)
             hasActed = true
             if context.mayBeForwarded || context.isIdempotent { retries = WriteRetries(proposal, at: context.host.now) }
@@ -265,7 +270,7 @@ final class ClientRequest {
     private func retake(_ step: RequestStep) throws(HTTPFailure) -> RequestStep {
         let earlier = retries
         let next = try proceed(to: step)
-        if let earlier, case .write(let sealed, _) = next {
+        if let earlier, case .propose(let sealed, _) = next {
             earlier.proposal = sealed
             retries = earlier
         }

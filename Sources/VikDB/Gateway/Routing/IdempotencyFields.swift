@@ -1,5 +1,3 @@
-import NIOCore
-import VikNetwork
 import VikWire
 
 /// The `Idempotency-Key` and `Idempotency-Since` headers of a write.
@@ -42,32 +40,9 @@ struct IdempotencyFields: Equatable {
         since = version
     }
 
-    /// The same write, marked with the key, if there is one.
-    ///
-    /// - Parameter whole: the client's request and where it continues, if the transaction covers only its beginning.
-    /// - Throws: a 400 if a field is malformed, a 413 if the write has no room for the key.
-    func marking(
-        _ proposal: Proposal, partOf whole: (request: Transaction, continuation: [UInt8])?, _ limits: GatewayLimits
-    ) throws(HTTPFailure) -> Proposal {
+    /// - Throws: a 400 if a field is malformed.
+    func parsed(_ limits: GatewayLimits) throws(HTTPFailure) -> Write.Key? {
         if let malformation { throw .malformed(malformation) }
-        guard let bytes = key else { return proposal }
-        var marked = proposal
-        if proposal.kind == .command {
-            marked.kind = .transaction
-            marked.payload = Transaction.encoded(proposal.payload)
-        }
-        // No lease command is also a valid transaction, so their digests differ too.
-        let request = whole?.request.encoded() ?? marked.payload
-        var key = IdempotencyKey(bytes, for: request, since: since, limits.idempotencyMemory)
-        key.fingerprint = IdempotencyKey.Fingerprint(
-            digest: request.withUnsafeReadableBytes { SHA256.digest(of: $0) }, continuation: whole?.continuation ?? [])
-        let room = WireLimits.maxEntryPayloadBytes - marked.payload.readableBytes
-        // A write that fills its entry to the last 34 bytes is still accepted.
-        if key.encodedBytes > room { key.fingerprint = nil }
-        guard key.encodedBytes <= room else {
-            throw .tooLarge("with \"Idempotency-Key\" the request is too large", limits.batch)
-        }
-        marked.payload = key.marking(marked.payload)
-        return marked
+        return key.map { Write.Key($0, since: since, limits.idempotencyMemory) }
     }
 }

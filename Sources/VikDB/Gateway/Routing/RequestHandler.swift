@@ -54,7 +54,9 @@ indirect enum RequestStep {
     ///   values that it read.
     case respond(Response, withoutValues: (() -> Response)? = nil)
     /// Continues only if the write was applied.
-    case write(Proposal, then: Continuation<Written>)
+    case write(Write, then: Continuation<Written>)
+    /// A write once it is allowed and sealed. Handlers never return it.
+    case propose(Proposal, then: Continuation<Written>)
     /// Continues only if the read was served.
     case query(Query, ReadOptions, isLarge: Bool, then: Continuation<Served<QueryResult>>)
     case readFolder(FolderQuery, then: Continuation<FolderObject>)
@@ -174,30 +176,24 @@ final class RequestContext {
         ReadOptions(parameters.consistency ?? host.options.readConsistency, minIndex: parameters.minIndex)
     }
 
-    /// Adds the request's idempotency key and its permission to forward.
+    /// A write with the request's idempotency key and its permission to forward.
     ///
-    /// - Parameter whole: the client's request and where it continues, if the proposal covers only its beginning.
-    /// - Throws: an error response if the idempotency key is malformed or makes the entry too large.
-    func prepare(
-        _ proposal: consuming Proposal, partOf whole: (request: Transaction, continuation: [UInt8])? = nil
-    ) throws(HTTPFailure) -> Proposal {
-        if proposal.renewsLeases {
-            // Every renewal must take effect, so it ignores an idempotency key. Twice is harmless.
-            proposal.mayBeResent = true
-        } else if isIdempotent {
-            proposal = try idempotency.marking(proposal, partOf: whole, limits)
-            proposal.mayBeResent = true
-        }
-        proposal.mayBeForwarded = mayBeForwarded
-        return proposal
+    /// - Throws: an error response if the idempotency key is malformed.
+    func prepare(_ body: consuming Write.Body) throws(HTTPFailure) -> Write {
+        var write = Write(body)
+        write.mayBeForwarded = mayBeForwarded
+        write.mayBeResent = isIdempotent || write.renewsLeases
+        // Every renewal must take effect, so it ignores an idempotency key. Twice is harmless.
+        if isIdempotent, !write.renewsLeases { write.idempotencyKey = try idempotency.parsed(limits) }
+        return write
     }
 
-    /// Like ``prepare(_:partOf:)``, for a write that is never redirected and takes no idempotency key.
-    func forwarding(_ proposal: Proposal) -> Proposal {
-        var proposal = proposal
-        proposal.mayBeForwarded = true
-        proposal.mayBeResent = proposal.renewsLeases
-        return proposal
+    /// Like ``prepare(_:)``, for a write that is never redirected and takes no idempotency key.
+    func forwarding(_ body: Write.Body) -> Write {
+        var write = Write(body)
+        write.mayBeForwarded = true
+        write.mayBeResent = write.renewsLeases
+        return write
     }
 
     // MARK: Redirecting the client

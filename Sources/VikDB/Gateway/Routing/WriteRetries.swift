@@ -56,9 +56,7 @@ final class WriteRetries {
     /// - Throws: a 422 if it is a replay that this request cannot have produced. Without fingerprints, the cluster can
     ///   mistake one request for another.
     func accept(_ decision: Decision) throws(HTTPFailure) {
-        if decision.firstRun != 0, let transaction = try? Transaction(from: proposal.payload),
-            !decision.fits(transaction)
-        {
+        if decision.firstRun != 0, case .transaction(let transaction) = proposal.outline, !decision.fits(transaction) {
             throw .idempotencyKeyReused
         }
         // The result is stored now, so an earlier attempt that is still on its way can only replay it.

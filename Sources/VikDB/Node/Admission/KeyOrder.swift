@@ -14,10 +14,9 @@ struct KeyOrder {
         var ranges: [KeyRange] = []
 
         init(_ proposal: Proposal) {
-            switch proposal.kind {
-            case .command: _ = try? Command.forEachOperation(in: proposal.payload) { _, key, _ in add(key) }
-            case .transaction:
-                guard let transaction = try? Transaction(from: proposal.payload) else { break }
+            switch proposal.outline {
+            case .command: Command.forEachOperation(inValid: proposal.payload) { key, _ in add(key) }
+            case .transaction(let transaction):
                 for operation in transaction.then + transaction.otherwise {
                     if let range = operation.rangeOfManyKeys {
                         ranges.append(range)
@@ -27,7 +26,7 @@ struct KeyOrder {
                 }
             // Token commands count as writes to one key.
             case .token: hashes = [0]
-            case .lease, .noOp, .configuration, .clock, .cleanup, .history, .archive: break
+            case .lease, .record, .upkeep: break
             }
         }
 

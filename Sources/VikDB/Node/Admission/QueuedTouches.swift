@@ -31,9 +31,7 @@ struct QueuedTouches {
     }
 
     private static func keys(touchedBy write: ClientWrite) -> [[UInt8]] {
-        guard write.cost.touchesKeys, let transaction = try? Transaction(from: write.proposal.payload) else {
-            return []
-        }
-        return (transaction.then + transaction.otherwise).filter(\.isTouch).map(\.key)
+        guard write.cost.touchesKeys, case .transaction(let transaction) = write.proposal.outline else { return [] }
+        return (transaction.then + transaction.otherwise).filter(\.traits.isTouch).map(\.key)
     }
 }

@@ -58,44 +58,41 @@ struct WriteCost {
     init(_ proposal: Proposal, isCold: (Transaction) -> Bool) {
         amount = proposal.bytes
         self.class = .small
-        switch proposal.kind {
-        case .command:
-            // The payload of a command begins with the number of its operations.
-            let operations: UInt32 = proposal.payload.getInteger(at: proposal.payload.readerIndex) ?? 1
-            amount += Int(operations) * Self.perOperation
-        case .transaction:
+        switch proposal.outline {
+        case .command: amount += Command.operationCount(of: proposal.payload) * Self.perOperation
+        case .transaction(let transaction):
             amount += Self.perLookup
-            guard let transaction = try? Transaction(from: proposal.payload) else { break }
             add(transaction, proposal.reads)
             if !needsPrefetch { needsPrefetch = isCold(transaction) }
-        case .lease:
-            switch try? LeaseCommand(from: proposal.payload) {
-            case .renew(let leases):
-                amount += leases.count * Self.perLookup
-                self.class = .renewal
-            case .end:
-                amount += Self.perRevocation
-                self.class = .reserved
-                needsPrefetch = true
-            case .grant, .grantChosen, nil: amount += Self.perLookup
-            }
-        case .token, .history, .archive:
+        case .lease(.renew(let leases)):
+            amount += leases.count * Self.perLookup
+            self.class = .renewal
+        case .lease(.end):
+            amount += Self.perRevocation
+            self.class = .reserved
+            needsPrefetch = true
+        case .token, .record:
             amount += Self.perLookup
             self.class = .reserved
-        case .noOp, .configuration, .clock, .cleanup: amount += Self.perLookup
+        case .lease(.grant), .lease(.grantChosen), .upkeep: amount += Self.perLookup
         }
         classify()
     }
 
     private mutating func add(_ transaction: Transaction, _ reads: TransactionReads?) {
-        let branches = [transaction.then, transaction.otherwise]
         let gets = reads.map { $0.then.count + $0.otherwise.count } ?? 0
-        amount += (transaction.conditions.count + branches.joined().count + gets) * Self.perLookup
-        rangeDeletes = branches.joined().count { $0.rangeOfManyKeys != nil }
-        // Only one of the branches runs.
-        for branch in branches { deadlines = max(deadlines, branch.count(where: \.mayAddDeadline)) }
-        touchesKeys = branches.joined().contains(where: \.isTouch)
+        amount += (transaction.conditions.count + gets) * Self.perLookup
+        add(branch: transaction.then)
+        add(branch: transaction.otherwise)
         needsPrefetch = touchesKeys || rangeDeletes > 0 || transaction.maxKeysRead(with: reads) > Self.fewKeys
+    }
+
+    private mutating func add(branch: [Transaction.Operation]) {
+        amount += branch.count * Self.perLookup
+        rangeDeletes += branch.count { $0.rangeOfManyKeys != nil }
+        // Only one of the branches runs. A touch only moves a deadline, and like a renewal it must not wait for expiry.
+        deadlines = max(deadlines, branch.count(where: \.traits.addsDeadline))
+        touchesKeys = touchesKeys || branch.touches > 0
     }
 
     private mutating func classify() {
@@ -123,15 +120,5 @@ struct WriteCost {
         cost.isUnreadable = work.isUnreadable
         cost.classify()
         return cost
-    }
-}
-
-extension Transaction.Operation {
-    /// A touch only moves a deadline, and like a renewal it must not wait for expiry.
-    fileprivate var mayAddDeadline: Bool {
-        switch self {
-        case .put(_, _, .limited), .increment(_, _, .some): true
-        case .put, .increment, .touch, .delete, .deleteRange: false
-        }
     }
 }

@@ -149,24 +149,17 @@ struct DiskSpace {
 extension Proposal {
     /// Whether this may delete keys, and changes nothing else.
     fileprivate var onlyDeletes: Bool {
-        if kind == .command {
+        switch outline {
+        case .command:
             var hasPut = false
-            let count = try? Command.forEachOperation(in: payload) { _, _, value in
+            Command.forEachOperation(inValid: payload) { _, value in
                 if value != nil { hasPut = true }
             }
-            return count != nil && !hasPut
-        }
-        guard kind == .transaction, let transaction = try? Transaction(from: payload) else { return false }
-        let operations = transaction.then + transaction.otherwise
-        return !operations.isEmpty && operations.allSatisfy(\.isDelete)
-    }
-}
-
-extension Transaction.Operation {
-    fileprivate var isDelete: Bool {
-        switch self {
-        case .delete, .deleteRange: true
-        case .put, .increment, .touch: false
+            return !hasPut
+        case .transaction(let transaction):
+            let operations = transaction.then + transaction.otherwise
+            return !operations.isEmpty && operations.allSatisfy(\.traits.isDelete)
+        case .lease, .token, .record, .upkeep: return false
         }
     }
 }

@@ -155,20 +155,17 @@ extension Proposal {
         case .applied: return kind == .command || kind == .history || kind == .archive
         case .token: return kind == .token
         case .leased(_, let outcome):
-            guard kind == .lease, let command = try? LeaseCommand(from: payload) else { return false }
+            guard case .lease(let command) = outline else { return false }
             return switch (command, outcome) {
             case (.grant, .granted), (.grantChosen, .granted), (.grantChosen, .exists), (.end, .ended): true
-            case (.renew, .forbidden), (.end, .forbidden): level == .tokens
+            case (.renew, .forbidden), (.end, .forbidden): hasPrincipal
             case (.renew(let leases), .renewed(_, let gone)): gone.count <= leases.count
             default: false
             }
         case .decided(_, let decision, let results):
-            if kind == .lease {
-                // A lease command gets such a reply only if it has an idempotency key.
-                let key = try? LeaseCommand.idempotencyKey(in: payload)
-                return key != nil && results.isEmpty
-            }
-            guard kind == .transaction, let transaction = try? Transaction(from: payload) else { return false }
+            // A lease command gets such a reply only if it has an idempotency key.
+            if kind == .lease { return hasIdempotencyKey && results.isEmpty }
+            guard case .transaction(let transaction) = outline else { return false }
             let reads = reads?.reads(for: decision.outcome).count ?? 0
             // A correct leader replays the result of another request whose checksum is the same.
             let isReplay = decision.firstRun != 0

@@ -215,7 +215,7 @@ struct WriteQueue {
 }
 
 extension Proposal {
-    fileprivate var mayRevoke: Bool { kind == .token && TokenCommand.mayRevoke(payload) }
+    fileprivate var mayRevoke: Bool { if case .token(let command) = outline { command.mayRevoke } else { false } }
 }
 
 /// Decides how much a leader's proposed renewals count against their ``WriteWindow``. They leave it when they are
@@ -269,7 +269,7 @@ struct RevocationBarrier {
         guard
             let entries = core.cachedEntries(from: applied + 1, through: core.lastIndex, maxBytes: .max, maxCount: .max)
         else { return core.lastIndex }
-        let revocation = entries.last { $0.kind == .token && TokenCommand.mayRevoke($0.payload) }
+        let revocation = entries.last { $0.kind == .token && (try? TokenCommand(from: $0.payload))?.mayRevoke != false }
         return revocation?.index ?? 0
     }
 }

@@ -73,7 +73,12 @@ extension EngineView {
     /// to its trial run.
     package func lookups(of proposal: Proposal) throws(StorageError) -> [KeyLookup] {
         let reads = proposal.reads.map { $0.then + $0.otherwise } ?? []
-        let ofEntry = try lookups(of: proposal.kind, proposal.payload).filter { $0.range == nil }
+        let ofEntry: [KeyLookup] =
+            switch proposal.outline {
+            case .transaction(let outline): Self.lookups(of: outline).filter { $0.range == nil }
+            case .lease(.end(let id)): try lookups(ofLease: id)
+            case .lease, .command, .token, .record, .upkeep: []
+            }
         return ofEntry + reads.map { KeyLookup(key: $0.key) }
     }
 
@@ -171,9 +176,11 @@ extension EngineView {
     ///
     /// - Returns: nil for any other write.
     package func trialRun(of proposal: Proposal) throws(StorageError) -> MeasuredWork? {
-        guard proposal.kind == .transaction, let transaction = try? Transaction(from: proposal.payload),
-            transaction.hasVariableCost(with: proposal.reads)
-        else { return nil }
+        guard case .transaction(let outline) = proposal.outline, outline.hasVariableCost(with: proposal.reads) else {
+            return nil
+        }
+        // It needs the values, and so reads the payload as the state machine will. A proposal's is valid.
+        let transaction = try! Transaction(from: proposal.payload)
         var evaluation = TransactionEvaluation(state, at: index + 1, .newest, time: try clock().time)
         evaluation.gaps = gaps
         let readBytes = try ReadMeter.measure { () throws(StorageError) in

@@ -183,7 +183,8 @@ struct ClockRewind {
     mutating func passBack(over entries: [Entry]) -> Bool {
         for entry in entries.reversed() where entry.index <= position {
             position = entry.index - 1
-            let isRenewal = Proposal(entry.kind, entry.payload).renewsLeases
+            let isRenewal =
+                entry.kind == .lease && (try? Proposal(decoding: entry.payload, as: .lease))?.renewsLeases == true
             let isWrite = entry.needsBackup && !isRenewal
             if isWrite || entry.timeLabel != nil { return true }
             guard entry.kind == .clock, let clock = try? ClockEntry(from: entry.payload) else { continue }

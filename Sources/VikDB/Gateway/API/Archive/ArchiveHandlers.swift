@@ -99,7 +99,7 @@ struct ArchiveReportHandler: RequestHandler {
     var subject: AuditRecord.Subject? { .change("archived through \(through)") }
 
     func serve(_ body: ByteBuffer, _ context: RequestContext) throws(HTTPFailure) -> RequestStep {
-        try context.require(Proposal(command).level)
+        try context.require(command.level)
         return .read(.nothing, .linearizable) { [cluster, through, command] read, context throws(HTTPFailure) in
             // A wrong report would silence the alert for writes that no archive has.
             let isThisCluster = NodeStatus.fingerprint(of: cluster) == context.host.status.clusterFingerprint
@@ -123,8 +123,8 @@ struct StopMonitoringHandler: RequestHandler {
 
 extension RequestStep {
     fileprivate static func write(_ command: ArchiveCommand, _ context: RequestContext) -> RequestStep {
-        var proposal = context.forwarding(Proposal(command))
-        proposal.mayBeResent = true
-        return .write(proposal) { written, _ in .respond(.changed(index: written.version)) }
+        var write: Write = context.forwarding(.archive(command))
+        write.mayBeResent = true
+        return .write(write) { written, _ in .respond(.changed(index: written.version)) }
     }
 }

@@ -22,8 +22,8 @@ struct EtcdCompactionHandler: RequestHandler {
             // etcd rejects a revision that is compacted already. 0 means that nothing is.
             let compacted = context.host.service.cutoffs.compacted
             guard index > compacted || compacted == 0 else { throw .etcdCompacted }
-            let proposal = context.forwarding(Proposal(HistoryCommand.compact(through: index)))
-            return .write(proposal) { written, context throws(HTTPFailure) in
+            let write: Write = context.forwarding(.history(.compact(through: index)))
+            return .write(write) { written, context throws(HTTPFailure) in
                 .respond(try .etcd(at: written.version, context))
             }
         }

@@ -55,7 +55,7 @@ struct EtcdLeaseHandler: RequestHandler {
         }
         let ttl = ClusterDuration.seconds(seconds)
         let command: LeaseCommand = id == 0 ? .grant(ttl: ttl) : .grantChosen(etcdID: UInt64(bitPattern: id), ttl: ttl)
-        return .write(context.forwarding(Proposal(command))) { written, context throws(HTTPFailure) in
+        return .write(context.forwarding(.lease(command))) { written, context throws(HTTPFailure) in
             guard let granted = written.grantedLease else {
                 throw .etcd(.failedPrecondition, "etcdserver: lease already exists")
             }
@@ -69,7 +69,7 @@ struct EtcdLeaseHandler: RequestHandler {
 
     private static func revoke(_ id: Int64, _ context: RequestContext) -> RequestStep {
         let lease = LeaseID(etcdLease: id)
-        return .write(context.forwarding(Proposal(LeaseCommand.end(lease)))) { written, context throws(HTTPFailure) in
+        return .write(context.forwarding(.lease(.end(lease)))) { written, context throws(HTTPFailure) in
             if case .leased(.forbidden(let lease)) = written.result { throw .leaseForbidden(lease) }
             guard case .leased(.ended(_?)) = written.result else { throw .leaseNotFound(lease) }
             return .respond(try .etcd(at: written.version, context))
@@ -79,7 +79,7 @@ struct EtcdLeaseHandler: RequestHandler {
     /// The response is the one message of a stream. It has no `TTL` if the lease has ended.
     private static func keepAlive(_ id: Int64, _ context: RequestContext) -> RequestStep {
         let command = LeaseCommand.renew([LeaseID(etcdLease: id)])
-        return .write(context.forwarding(Proposal(command))) { written, context throws(HTTPFailure) in
+        return .write(context.forwarding(.lease(command))) { written, context throws(HTTPFailure) in
             if case .leased(.forbidden(let lease)) = written.result { throw .leaseForbidden(lease) }
             guard case .leased(.renewed(let ttl, _)) = written.result else { throw .unexpectedResult }
             var json = JSONWriter(capacity: 256)

@@ -48,7 +48,7 @@ struct EtcdLockHandler: RequestHandler {
         )
         guard lease == 0 else { return EtcdLockWaiter(keys, etcdID: UInt64(bitPattern: lease), ticket).inspect() }
         let grant = LeaseCommand.grant(ttl: Self.defaultTTL)
-        return .write(context.forwarding(Proposal(grant))) { [ticket] written, _ throws(HTTPFailure) in
+        return .write(context.forwarding(.lease(grant))) { [ticket] written, _ throws(HTTPFailure) in
             guard let lease = written.grantedLease else { throw .unexpectedResult }
             return EtcdLockWaiter(keys, etcdID: lease.rawValue, ticket).inspect()
         }
@@ -76,7 +76,7 @@ struct EtcdLockHandler: RequestHandler {
         let release = Transaction(
             conditions: [.init(key: keys.name, .value(.equal, ownershipKey))],
             then: [.delete(key: keys.name), .delete(key: keys.holder), deletion], otherwise: [deletion])
-        return .write(context.forwarding(Proposal(release))) { written, context throws(HTTPFailure) in
+        return .write(context.forwarding(.transaction(release))) { written, context throws(HTTPFailure) in
             let isReleased = try written.transaction().decision.outcome == .then
             if isReleased { return .respond(try .etcd(at: written.version, context)) }
             // The name may belong to data. This step can come late, when the same lease has taken the lock again.
@@ -90,7 +90,7 @@ struct EtcdLockHandler: RequestHandler {
 
     /// Responds with success whichever branch has run.
     private static func finish(with transaction: Transaction, _ context: RequestContext) -> RequestStep {
-        .write(context.forwarding(Proposal(transaction))) { written, context throws(HTTPFailure) in
+        .write(context.forwarding(.transaction(transaction))) { written, context throws(HTTPFailure) in
             _ = try written.transaction()
             return .respond(try .etcd(at: written.version, context))
         }

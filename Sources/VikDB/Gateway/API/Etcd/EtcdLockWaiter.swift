@@ -160,8 +160,8 @@ final class EtcdLockWaiter {
         let reads = TransactionReads(
             then: [.init(key: keys.name, place: 0)], maxBytes: WireLimits.maxTransactionReadBytes)
         let transaction = Transaction(conditions: lockIsFree + [isSameOwnershipKey], then: operations)
-        let proposal = Proposal(transaction, reads: hasName ? reads : nil)
-        return .write(context.forwarding(proposal)) { [self] written, context throws(HTTPFailure) in
+        let body = Write.Body.transaction(transaction, reads: hasName ? reads : nil)
+        return .write(context.forwarding(body)) { [self] written, context throws(HTTPFailure) in
             let result = try written.transaction()
             guard result.decision.outcome == .then else { return inspect() }
             // No condition can tell data from the key of a native holder that has replaced it meanwhile.
@@ -199,7 +199,7 @@ final class EtcdLockWaiter {
             conditions: [.init(key: keys.holder, .number(.version, .equal, [version.rawValue])), isSameOwnershipKey],
             then: [.put(key: keys.holder, value: ownershipKey, .leased(lease))])
         if ownershipCreated == 0 { transaction.then.append(.put(key: ownershipKey, value: [], .leased(lease))) }
-        return .write(context.forwarding(Proposal(transaction))) { [self] written, context throws(HTTPFailure) in
+        return .write(context.forwarding(.transaction(transaction))) { [self] written, context throws(HTTPFailure) in
             guard try written.transaction().decision.outcome == .then else { return inspect() }
             // Without its ownership key, the lease had unlocked. Otherwise its client may rely on an earlier grant.
             if ownershipCreated == 0 { prepareUndo(of: written.version) }
@@ -255,7 +255,7 @@ final class EtcdLockWaiter {
 
     /// Proposes `transaction`, and inspects the lock again whichever branch has run.
     private func write(_ transaction: Transaction, _ context: RequestContext) -> RequestStep {
-        .write(context.forwarding(Proposal(transaction))) { [self] written, _ throws(HTTPFailure) in
+        .write(context.forwarding(.transaction(transaction))) { [self] written, _ throws(HTTPFailure) in
             _ = try written.transaction()
             return inspect()
         }
@@ -297,7 +297,7 @@ extension EtcdLockWaiter {
         let transaction = Transaction(
             conditions: [isWaiting, isSameOwnershipKey] + taken.map { .init(key: $0, .value(.equal, ownershipKey)) },
             then: taken.map { .delete(key: $0) } + [.put(key: ownershipKey, value: [], .leased(lease))])
-        return .write(context.forwarding(Proposal(transaction))) { [self] written, _ throws(HTTPFailure) in
+        return .write(context.forwarding(.transaction(transaction))) { [self] written, _ throws(HTTPFailure) in
             guard try written.transaction().decision.outcome == .then else { return inspect() }
             let isLastWrite = Transaction.Condition(
                 key: ownershipKey, .number(.version, .equal, [written.version.rawValue]))

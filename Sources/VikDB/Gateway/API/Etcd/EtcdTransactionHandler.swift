@@ -117,8 +117,8 @@ private struct EtcdTransactionRun {
             throw .tooLarge("the transaction has too many bytes of keys and values", context.limits.batch)
         }
         return try .afterScanning(plan.ranges[...], context) { context throws(HTTPFailure) in
-            let proposal = context.forwarding(Proposal(transaction, reads: reads.isEmpty ? nil : reads))
-            let write = RequestStep.write(proposal) { written, context throws(HTTPFailure) in
+            let body = Write.Body.transaction(transaction, reads: reads.isEmpty ? nil : reads)
+            let write = RequestStep.write(context.forwarding(body)) { written, context throws(HTTPFailure) in
                 guard case .decided(let decision, let reads) = written.result else { throw .unexpectedResult }
                 return try finish(plan, decision, reads, at: written.version, context)
             }

@@ -50,9 +50,9 @@ struct ForgetHandler: RequestHandler {
             guard through <= read.index else {
                 throw .malformed("\"through\" is in the future, expected at most the current index, \(read.index)")
             }
-            var proposal = context.forwarding(Proposal(HistoryCommand.forget(through: through)))
-            proposal.mayBeResent = true
-            return .write(proposal) { written, _ in .respond(.changed(index: written.version)) }
+            var write: Write = context.forwarding(.history(.forget(through: through)))
+            write.mayBeResent = true
+            return .write(write) { written, _ in .respond(.changed(index: written.version)) }
         }
     }
 }

@@ -39,7 +39,7 @@ struct IncrementHandler: RequestHandler {
 
     func serve(_ body: ByteBuffer, _ context: RequestContext) throws(HTTPFailure) -> RequestStep {
         let transaction = Transaction(conditions: try context.preconditions.conditions(on: key), then: [operation])
-        return .write(try context.prepare(Proposal(transaction))) { written, context throws(HTTPFailure) in
+        return .write(try context.prepare(.transaction(transaction))) { written, context throws(HTTPFailure) in
             let version = try context.preconditions.version(of: written)
             guard let number = try written.transaction().decision.numbers.first else { throw .unexpectedResult }
             var response = Response.success { json in

@@ -37,11 +37,16 @@ struct PutHandler: RequestHandler {
 
     func serve(_ body: ByteBuffer, _ context: RequestContext) throws(HTTPFailure) -> RequestStep {
         let (command, lifetime) = try command(body, context)
-        return .write(try context.proposal(command, to: key, lifetime)) {
-            [isRaw] written, context throws(HTTPFailure) in
+        let write: Write = try context.prepare(command, to: key, lifetime)
+        // A closure that captured `isRaw` would cost every put an allocation.
+        guard !isRaw else {
+            return .write(write) { written, context throws(HTTPFailure) in
+                .respond(.putDone(version: try context.preconditions.version(of: written), hint: nil))
+            }
+        }
+        return .write(write) { written, context throws(HTTPFailure) in
             let version = try context.preconditions.version(of: written)
-            return .respond(
-                .putDone(version: version, hint: isRaw ? nil : RequestTarget.hint(on: context.origin.target)))
+            return .respond(.putDone(version: version, hint: RequestTarget.hint(on: context.origin.target)))
         }
     }
 
@@ -67,7 +72,7 @@ struct DeleteHandler: RequestHandler {
     var subject: AuditRecord.Subject? { .key(key) }
 
     func serve(_ body: ByteBuffer, _ context: RequestContext) throws(HTTPFailure) -> RequestStep {
-        .write(try context.proposal(Command.delete(key: key), to: key)) {
+        .write(try context.prepare(Command.delete(key: key), to: key)) {
             [isRaw] written, context throws(HTTPFailure) in
             let version = try context.preconditions.version(of: written)
             return .respond(
@@ -149,13 +154,12 @@ final class GetHandler: RequestHandler {
 }
 
 extension RequestContext {
-    /// The command, wrapped in a transaction if the request has preconditions or sets a lifetime.
-    fileprivate func proposal(
+    /// A write of one key, with the request's preconditions.
+    fileprivate func prepare(
         _ command: ByteBuffer, to key: [UInt8], _ lifetime: Lifetime = .unlimited
-    ) throws(HTTPFailure) -> Proposal {
-        guard !preconditions.isEmpty || lifetime != .unlimited else { return try prepare(Proposal(.command, command)) }
-        let conditions = try preconditions.conditions(on: key)
-        return try prepare(Proposal(.transaction, Transaction.encoded(if: conditions, command, lifetime)))
+    ) throws(HTTPFailure) -> Write {
+        let conditions = preconditions.isEmpty ? [] : try preconditions.conditions(on: key)
+        return try prepare(.command(command, conditions: conditions, lifetime: lifetime))
     }
 }
 
@@ -180,15 +184,8 @@ struct BatchHandler: RequestHandler {
     mutating func serve(_ body: ByteBuffer, _ context: RequestContext) throws(HTTPFailure) -> RequestStep {
         let batch = try RequestBody.batch(body, context.limits)
         if context.host.auditLog?.includesWrites == true { subject = AuditRecord.Subject(batch.command) }
-        var proposal = Proposal(.command, batch.command)
-        if batch.lifetime != .unlimited {
-            let transaction = Transaction.encoded(if: [], batch.command, batch.lifetime)
-            guard transaction.readableBytes <= WireLimits.maxEntryPayloadBytes else {
-                throw .tooLarge("with \"ttl\" the batch is too large", context.limits.batch)
-            }
-            proposal = Proposal(.transaction, transaction)
-        }
-        return .write(try context.prepare(proposal)) { [count = batch.count] written, _ throws(HTTPFailure) in
+        let write: Write = try context.prepare(.command(batch.command, lifetime: batch.lifetime))
+        return .write(write) { [count = batch.count] written, _ throws(HTTPFailure) in
             // This throws if the batch was sent as a transaction, and that was rejected.
             if case .decided = written.result { _ = try written.transaction() }
             return .respond(.batchDone(count: count, version: written.version))

@@ -35,7 +35,7 @@ struct LeaseHandler: RequestHandler {
             case .end(let lease): LeaseCommand.end(lease)
             }
         self.command = command
-        return .write(try context.prepare(Proposal(command))) { written, _ throws(HTTPFailure) in
+        return .write(try context.prepare(.lease(command))) { written, _ throws(HTTPFailure) in
             .respond(try Self.response(to: command, written))
         }
     }

@@ -128,9 +128,10 @@ struct RangeDeletionHandler: RequestHandler {
         }
         let found = FoundKeys(scan.value, limit: range.deletionLimit)
         let part = deletion(before: found.rest ?? range.end)
-        let whole = deletion(before: range.end)
-        let proposal = try context.prepare(Proposal(part), partOf: (request: whole, continuation: found.rest ?? []))
-        return .write(proposal) { [range] written, _ throws(HTTPFailure) in
+        var write: Write = try context.prepare(.transaction(part))
+        write.idempotencyKey?.whole = deletion(before: range.end)
+        write.idempotencyKey?.continuation = found.rest ?? []
+        return .write(write) { [range] written, _ throws(HTTPFailure) in
             let decision = try written.transaction().decision
             guard let deletion = decision.deletions.first else { throw .tooManyDeletedKeys }
             let next = deletion.next ?? found.continuation(after: deletion, of: decision)

@@ -25,9 +25,7 @@ struct TokenChangeHandler: RequestHandler {
         let (command, secret) = try command(body, context)
         subject = .change(command.description)
         if command == .setMode(.enforce) { try Self.checkPeers(context) }
-        var proposal = Proposal(command)
-        proposal.mayBeForwarded = true
-        return .write(proposal) { written, _ throws(HTTPFailure) in
+        return .write(context.forwarding(.token(command))) { written, _ throws(HTTPFailure) in
             guard case .token(let outcome) = written.result else { throw .unexpectedResult }
             let name = command.name ?? ""
             if outcome == .exists, secret == nil, case .create(_, let hashes, let rights) = command {

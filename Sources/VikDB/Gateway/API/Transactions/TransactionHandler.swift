@@ -34,8 +34,8 @@ struct TransactionHandler: RequestHandler {
         _ request: TransactionRequest, _ context: RequestContext
     ) throws(HTTPFailure) -> RequestStep {
         let reads = request.reads(context.limits)
-        let proposal = try context.prepare(Proposal(request.transaction, reads: reads.isEmpty ? nil : reads))
-        return .write(proposal) { written, _ throws(HTTPFailure) in
+        let write: Write = try context.prepare(.transaction(request.transaction, reads: reads.isEmpty ? nil : reads))
+        return .write(write) { written, _ throws(HTTPFailure) in
             let (decision, reads) = try written.transaction()
             func response(_ reads: [TransactionReadResult]) -> Response {
                 .transactionDone(decision, reads, of: request, version: written.version, index: written.version)

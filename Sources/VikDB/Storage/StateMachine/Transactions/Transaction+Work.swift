@@ -26,13 +26,11 @@ extension Transaction {
         if reads != nil { return true }
         if conditions.contains(where: { $0.end != nil }) { return true }
         // A touch writes the whole value again.
-        return [then, otherwise].joined().contains { $0.isTouch || $0.rangeOfManyKeys != nil }
+        return hasOperation { $0.traits.isTouch || $0.rangeOfManyKeys != nil }
     }
 }
 
 extension Transaction.Operation {
-    package var isTouch: Bool { if case .touch = self { true } else { false } }
-
     /// Nil unless this deletes a range that can hold more than its first key. etcd's routes delete a single key as a
     /// range, so that a missing one causes no event.
     package var rangeOfManyKeys: KeyRange? {

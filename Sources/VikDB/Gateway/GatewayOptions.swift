@@ -130,7 +130,12 @@ package struct GatewayLimits: Sendable, Equatable {
     /// In one list of a transaction under `/v3`. The default is etcd's.
     package var maxEtcdTransactionOperations: Int = 128
     /// How many idempotency keys the cluster remembers, and for how long.
-    package var idempotencyMemory = IdempotencyKey.Memory()
+    package var idempotencyMemory: IdempotencyKey.Memory = {
+        var memory = IdempotencyKey.Memory()
+        // The clock may be a little more than a second behind when a key is recorded.
+        memory.minAge = memory.minAge + .seconds(2)
+        return memory
+    }()
     /// Largest `limit` of a range, in items.
     package var maxRangeLimit = 10_000
     /// The number of items returned if a range request has no `limit`.

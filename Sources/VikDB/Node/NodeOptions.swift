@@ -26,7 +26,7 @@ package struct NodeOptions: Sendable {
     /// The maximum number of entries, and approximately of bytes, that one job applies.
     package var maxApplyEntries = 1_024
     package var maxApplyBytes = 4 << 20
-    /// Puts and deletes up to this count and total entry size are applied directly on the node's loop. That takes no
+    /// Writes up to this count and total entry size are applied directly on the node's loop. That takes no
     /// longer than a round trip to the apply lane.
     package var maxDirectOperations = 16
     package var maxDirectBytes = 8 << 10

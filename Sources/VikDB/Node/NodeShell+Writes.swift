@@ -205,7 +205,7 @@ extension NodeShell {
             for write in writes.removeOutdated(unless: tokens.honors) { reject(write, .tokensChanged) }
         }
         guard writes.hasAdmitted else { return }
-        if writes.neededLevel >= .lifetimes { proposeClockEntry() }
+        if writes.needsClock(isOutdated: expiry.time.isClockOutdated(in: core.term)) { proposeClockEntry() }
         labelTime(if: writes.mayChangeKeys)
         if tokens.version > 0 { writes.recordAuthors() }
         let hasRenewals = writes.admittedLoad.renewal > 0
@@ -222,9 +222,11 @@ extension NodeShell {
         if core.isLeader { applier.stages.noteCommitted(through: core.commit) }
         if applier.renewals.hasWork { replyToRenewalsEarly() }
         guard !installation.isReplacing, condition.mayApply else { return }
-        guard let run = applier.begin(&core, &writes, clock: clock) else { return }
-        finishApplying(run, duration: .zero)
-        serveReads()
+        if let run = applier.applyAtOnce(&core, &writes) {
+            finishApplying(run, duration: .zero)
+            serveReads()
+        }
+        applier.begin(&core, &writes, clock: clock)
     }
 
     /// Replies to committed renewals whose results are certain, although they are not applied yet (invariant 53).

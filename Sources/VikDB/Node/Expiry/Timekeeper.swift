@@ -29,6 +29,8 @@ package struct Timekeeper {
     private static let overdueAfter: ClusterDuration = .milliseconds(500)
     /// The serving time that a client gets to repeat a renewal.
     private static let retryTime: ClusterDuration = .seconds(1)
+    /// The gateway asks the cluster to remember idempotency keys for longer, to make up for it.
+    private static let maxLagForKeys: ClusterDuration = .seconds(1)
 
     private var term: Term = 0
     private var servedTime: TimeAmount = .zero
@@ -85,6 +87,9 @@ package struct Timekeeper {
         guard let scan else { return true }
         return !scan.due.isEmpty || scan.next < .never || firstNew < .never
     }
+
+    /// Whether the clock is too far behind to record an idempotency key.
+    func isClockOutdated(in term: Term) -> Bool { term == self.term && served >= proposedAt + Self.maxLagForKeys }
 
     /// Whether a key or lease may be waiting for the clock.
     var awaitsExpiry: Bool {

@@ -26,24 +26,30 @@ struct Applier {
         stage = ApplyStage(applied: lanes.engine.appliedIndex)
     }
 
-    /// Begins to apply the next run of entries, if there is one and the engine can take it.
+    /// Applies the committed entries on the node's loop, if they are few and small.
     ///
-    /// - Returns: the run if it was applied at once. Otherwise it arrives as an input.
-    mutating func begin(_ core: inout RaftCore, _ writes: inout WriteQueue, clock: () -> MonotonicInstant)
-        -> AppliedRun?
-    {
+    /// - Returns: nil if none was applied. The engine may leave some or all of them to the lane.
+    func applyAtOnce(_ core: inout RaftCore, _ writes: inout WriteQueue) -> AppliedRun? {
+        let count = core.applicable.entries(after: stage.applied)
+        guard count > 0, count <= min(options.maxDirectOperations, options.maxApplyEntries), !stage.isRunning,
+            !lanes.engine.isStalled,
+            let entries = core.cachedEntries(
+                from: stage.applied + 1, through: core.applicable, maxBytes: options.maxApplyBytes, maxCount: count),
+            entries.count == count, areSmall(entries)
+        else { return nil }
+        let results = lanes.engine.applyAtOnce(entries, reading: writes.reads(through: core.applicable))
+        return results.isEmpty ? nil : AppliedRun(entries, results)
+    }
+
+    /// Hands the next run of entries to the apply lane, if there is one and the engine can take it. Its result arrives
+    /// as an input.
+    mutating func begin(_ core: inout RaftCore, _ writes: inout WriteQueue, clock: () -> MonotonicInstant) {
         guard stage.applied < core.applicable, !lanes.engine.isStalled,
             let run = stage.begin(applicable: core.applicable, maxEntries: options.maxApplyEntries)
-        else { return nil }
+        else { return }
         let maxBytes = options.maxApplyBytes
         let cached = core.cachedEntries(
             from: run.lowerBound, through: run.upperBound, maxBytes: maxBytes, maxCount: options.maxApplyEntries)
-        // A run is applied on the loop only if it is small and nothing else waits. The engine may still decline.
-        if let cached, cached.last?.index == core.applicable, let operations = operationsIfFew(in: cached) {
-            // The lane gets the same error, and handles it.
-            let results = try? lanes.engine.applyAtOnce(cached, operations: operations)
-            if let results { return AppliedRun(cached, results) }
-        }
         runStart = clock()
         let reads = writes.reads(through: run.upperBound)
         let recentTime: NodeDuration = options.recentTime
@@ -66,7 +72,6 @@ struct Applier {
             }
             return .job(.applied(applied))
         }
-        return nil
     }
 
     /// Call once per tick. Prefetches the current run if it seems to be waiting for the disk.
@@ -79,21 +84,15 @@ struct Applier {
         if let entries, entries.contains(where: \.kind.readsState) { prefetch.begin(run: entries) }
     }
 
-    /// The number of operations; nil if there are too many operations or bytes, or if any entry reads state.
-    private func operationsIfFew(in entries: [Entry]) -> Int? {
-        guard entries.count <= options.maxDirectOperations else { return nil }
+    /// An entry that is no command counts as one operation, since the engine limits its work.
+    private func areSmall(_ entries: [Entry]) -> Bool {
         var operations = 0
         var bytes = 0
         for entry in entries {
-            guard !entry.kind.readsState else { return nil }
-            let payload = entry.payload
-            // The payload of a command begins with the number of its operations. Any other entry counts as one.
-            let announced: UInt32? = entry.kind == .command ? payload.getInteger(at: payload.readerIndex) : nil
-            operations += Int(announced ?? 1)
+            operations += entry.kind == .command ? Command.operationCount(of: entry.payload) : 1
             bytes += entry.bytes.readableBytes
         }
-        guard operations <= options.maxDirectOperations, bytes <= options.maxDirectBytes else { return nil }
-        return operations
+        return operations <= options.maxDirectOperations && bytes <= options.maxDirectBytes
     }
 
     /// Ends a run, and replies to the writes whose entries it has applied.

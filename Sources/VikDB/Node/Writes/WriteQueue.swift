@@ -49,6 +49,12 @@ struct WriteQueue {
         admitted.contains { !$0.write.cost.isRenewal && $0.write.proposal.kind != .archive }
     }
 
+    /// Whether a clock entry must precede the admitted writes. A lifetime counts from the exact time, whereas an
+    /// idempotency key is remembered for long enough to do with a recent one.
+    func needsClock(isOutdated: Bool) -> Bool {
+        admitted.contains { $0.write.proposal.startsLifetime || (isOutdated && $0.write.proposal.hasIdempotencyKey) }
+    }
+
     /// Whether a renewal or touch that arrived at `tick` or earlier has not been proposed yet.
     func holdsRenewalOrTouch(arrivedBy tick: NodeInstant) -> Bool {
         admitted.contains { $0.write.tick <= tick && $0.write.cost.extendsLifetimes }

@@ -5,36 +5,39 @@ import VikWire
 
 /// Writes what the ``StateMachine`` makes of an entry into the memtable.
 extension Engine {
-    /// - Parameter reads: incremented by the number of keys that the entry looks up.
+    /// - Parameter work: incremented by the number of keys that the entry looks up and, in a brief run, writes.
     func write(
-        _ entry: Entry, _ along: [LogIndex: TransactionReads], _ writer: inout Writer, _ reads: inout Int
+        _ entry: Entry, _ along: [LogIndex: TransactionReads], _ effort: Effort, _ writer: inout Writer,
+        _ work: inout Int
     ) throws(StorageError) -> CommandResult? {
         switch entry.kind {
         case .noOp:
             pinIfCheck(entry, after: writer.applied)
             return nil
         case .configuration:
-            writeConfiguration(entry, &writer)
+            try writeConfiguration(entry, effort, &writer)
             return nil
-        case .command: return try writeCommand(entry, &writer)
+        case .command: return try writeCommand(entry, effort, &writer)
         case .transaction, .clock, .lease, .token, .cleanup, .history, .archive:
+            guard effort == .full || StateMachine.mayBeBrief(entry.kind) else { throw .wouldWait }
             // The entry may be tried again, so it must change nothing unless it succeeds.
             var state = writer.stateMachine
-            let update = try stateMachine.evaluate(entry, along, in: view(), &state, &writer.gaps)
+            let view: EngineView = effort == .full ? view() : view().withoutWaiting
+            let update = try stateMachine.evaluate(entry, along, in: view, &state, &writer.gaps)
+            try makeRoom(payloadBytes: update.payloadBytes, operations: update.operations, effort, &writer)
             writer.stateMachine = state
-            makeRoom(payloadBytes: update.payloadBytes, operations: update.operations, &writer)
             update.insert(into: writer.memtable, &writer.gaps)
             writer.appliedBytes += UInt64(update.dataBytes)
             if let event = update.historyEvent { note(event, at: entry.index) }
-            reads += update.reads
+            work += update.reads + (effort == .full ? 0 : update.operations)
             return update.result
         }
     }
 
     @inline(__always)
-    private func writeCommand(_ entry: Entry, _ writer: inout Writer) throws(StorageError) -> CommandResult {
+    private func writeCommand(_ entry: Entry, _ effort: Effort, _ writer: inout Writer) throws(StorageError) -> CommandResult {
         let command = PlainCommand(entry)
-        makeRoom(payloadBytes: command.payloadBytes, operations: command.operations, &writer)
+        try makeRoom(payloadBytes: command.payloadBytes, operations: command.operations, effort, &writer)
         let count = try stateMachine.decode(entry) { () throws(WireError) in
             try command.insert(into: writer.memtable, &writer.gaps)
         }
@@ -43,12 +46,12 @@ extension Engine {
         return .applied(operations: count)
     }
 
-    private func writeConfiguration(_ entry: Entry, _ writer: inout Writer) {
+    private func writeConfiguration(_ entry: Entry, _ effort: Effort, _ writer: inout Writer) throws(StorageError) {
         let payload = entry.payload
+        let key = RecordFormat.configurationKey
+        try makeRoom(payloadBytes: key.count + payload.readableBytes, operations: 1, effort, &writer)
         writer.stateMachine.noteNewConfiguration()
         if StateMachine.enablesHistory(payload) { published.withLock { $0.history.isEnabled = true } }
-        let key = RecordFormat.configurationKey
-        makeRoom(payloadBytes: key.count + payload.readableBytes, operations: 1, &writer)
         key.span.withUnsafeBytes { key in
             payload.withUnsafeReadableBytes { value in
                 writer.memtable.insert(.system, key, value, index: entry.index, ordinal: 0)

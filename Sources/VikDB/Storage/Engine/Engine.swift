@@ -34,6 +34,12 @@ package final class Engine: Sendable {
         var failure: StorageError?
     }
 
+    /// How long applying may take: not at all long on a node's loop, and as long as it needs on the apply lane.
+    enum Effort {
+        case brief
+        case full
+    }
+
     /// The state visible to all threads.
     struct Published {
         var state: ReadState
@@ -53,6 +59,11 @@ package final class Engine: Sendable {
         /// The state at the newest check, until it is taken.
         var lastPin: (index: LogIndex, view: EngineView?) = (0, nil)
     }
+
+    /// A brief run ends once it has looked up or written this many keys and records.
+    private static let maxBriefWork: Int = 64
+    /// The most that it copies from the page cache.
+    private static let maxBriefReadBytes: Int = 64 << 10
 
     package let options: EngineOptions
     /// The torn or damaged record with which the manifest ended when the engine was opened, if any.
@@ -128,42 +139,46 @@ package final class Engine: Sendable {
         _ entries: [Entry], reading along: [LogIndex: TransactionReads] = [:]
     ) throws(StorageError) -> [CommandResult?] {
         try writer.withLock { writer throws(StorageError) in
-            let results = try apply(entries, along, &writer)
+            let results = writer.failure == nil ? run(entries, along, .full, &writer) : []
+            // If the entries before a failure have results, the next call throws.
+            if results.isEmpty, let failure = writer.failure { throw Self.report(failure, &writer) }
             if shouldSealEarly(writer) { seal(&writer, capacity: options.memtableMaxBytes) }
             return results
         }
     }
 
-    /// Like ``apply(_:reading:)``, but for entries with few operations, on a thread that must not block.
+    /// Like ``apply(_:reading:)``, but for a few small entries, on a thread that must not block.
     ///
-    /// - Returns: nil, without applying anything, if another thread is using the memtable or the write would touch a
-    ///   page that the kernel has not allocated yet.
-    package func applyAtOnce(_ entries: [Entry], operations: Int) throws(StorageError) -> [CommandResult?]? {
-        let bytes = entries.reduce(0) { $0 + $1.bytes.readableBytes }
-        let room = Memtable.roomNeeded(payloadBytes: bytes + operations * ValueHead.maxBytes, operations: operations)
-        let results = try writer.withLockIfAvailable { writer throws(StorageError) -> [CommandResult?]? in
-            guard writer.memtable.hasMemory(for: room), !shouldSealEarly(writer) else { return nil }
-            return try apply(entries, [:], &writer)
+    /// It stops before an entry that would wait for the disk, touch a page that the kernel has not allocated yet, do
+    /// much work or fail. It applies none if another thread is using the memtable.
+    package func applyAtOnce(
+        _ entries: [Entry], reading along: [LogIndex: TransactionReads] = [:]
+    ) -> [CommandResult?] {
+        let results: [CommandResult?]? = writer.withLockIfAvailable { writer in
+            guard writer.failure == nil, !shouldSealEarly(writer) else { return [] }
+            guard entries.contains(where: \.kind.readsState) else { return run(entries, along, .brief, &writer) }
+            var results: [CommandResult?] = []
+            _ = ReadMeter.measure(limit: Self.maxBriefReadBytes) { results = run(entries, along, .brief, &writer) }
+            return results
         }
-        return results ?? nil
+        return results ?? []
     }
 
-    private func apply(
-        _ entries: [Entry], _ along: [LogIndex: TransactionReads], _ writer: inout Writer
-    ) throws(StorageError) -> [CommandResult?] {
-        if let failure = writer.failure { throw Self.report(failure, &writer) }
+    /// Applies entries until one fails, or they have done enough work.
+    private func run(
+        _ entries: [Entry], _ along: [LogIndex: TransactionReads], _ effort: Effort, _ writer: inout Writer
+    ) -> [CommandResult?] {
         var results: [CommandResult?] = []
         results.reserveCapacity(entries.count)
-        var reads = 0
+        var work = 0
         for entry in entries {
-            guard reads < options.maxReadsPerRun else { break }
+            guard work < (effort == .brief ? Self.maxBriefWork : options.maxReadsPerRun) else { break }
             precondition(entry.index == writer.applied.index + 1, "entries are applied one after another")
             do throws(StorageError) {
-                results.append(try write(entry, along, &writer, &reads))
+                results.append(try write(entry, along, effort, &writer, &work))
             } catch {
-                writer.failure = error
-                // The entries before it have results, and the next call throws.
-                if results.isEmpty { throw Self.report(error, &writer) }
+                // After a brief attempt the lane tries for itself, unless a part of the entry may have been written.
+                if effort == .full || error.isIncompatible { writer.failure = error }
                 break
             }
             writer.applied = FlushedPosition(index: entry.index, term: entry.term)
@@ -183,7 +198,7 @@ package final class Engine: Sendable {
 
     /// An entry that does not decode may have left a part of itself in the memtable, so nothing may follow it.
     private static func report(_ failure: StorageError, _ writer: inout Writer) -> StorageError {
-        if case .incompatible = failure {} else { writer.failure = nil }
+        if !failure.isIncompatible { writer.failure = nil }
         return failure
     }
 
@@ -203,8 +218,9 @@ package final class Engine: Sendable {
     }
 
     /// Ensures that the active memtable can hold a whole entry. An oversized entry gets a memtable of its own.
-    func makeRoom(payloadBytes: Int, operations: Int, _ writer: inout Writer) {
+    func makeRoom(payloadBytes: Int, operations: Int, _ effort: Effort, _ writer: inout Writer) throws(StorageError) {
         let room = Memtable.roomNeeded(payloadBytes: payloadBytes, operations: operations)
+        guard effort == .full || writer.memtable.hasMemory(for: room) else { throw .wouldWait }
         guard !writer.memtable.hasRoom(for: room) else { return }
         seal(&writer, capacity: max(options.memtableMaxBytes, Memtable.capacity(forRoom: room)))
     }
@@ -288,4 +304,8 @@ package final class Engine: Sendable {
             idempotencyKeyAge: idempotencyKeys.age,
             historyTables: state.version.history.count, historyBytes: state.version.metadata.historyBytes)
     }
+}
+
+extension StorageError {
+    fileprivate var isIncompatible: Bool { if case .incompatible = self { true } else { false } }
 }

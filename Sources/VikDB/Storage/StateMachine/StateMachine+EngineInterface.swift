@@ -3,7 +3,7 @@ import VikWire
 
 // Code in the Engine folder uses nothing of the state machine but this file, `RecordFormat`, and:
 //
-// - `PlainCommand`, `decode`, `enablesHistory`, `evaluate` and its `EntryUpdate`, to apply an entry;
+// - `PlainCommand`, `decode`, `enablesHistory`, `mayBeBrief`, `evaluate` and its `EntryUpdate`, to apply an entry;
 // - `loadRecords` and `loadRecordsForMetrics`, for tables that it has opened or installed;
 // - `read` and `historyExtent`, for queries about earlier states.
 //

@@ -4,11 +4,16 @@ import VikWire
 
 /// Chooses the feature that evaluates an entry. That happens under the lock of the engine's writer.
 extension StateMachine {
+    /// Whether such an entry may be evaluated in a view that does not wait. The others change records in memory, and so
+    /// could not be given up afterwards.
+    static func mayBeBrief(_ kind: EntryKind) -> Bool { kind == .transaction || kind == .lease || kind == .clock }
+
     /// Decides what an entry does whose effect depends on the state, and updates the records in memory.
     ///
     /// - Parameters:
     ///   - along: the reads that this node's clients attached to their transactions, by entry index.
-    ///   - view: the state just before the entry.
+    ///   - view: the state just before the entry. If it does not wait for the disk, the evaluation is
+    ///     ``TransactionEvaluation/isBrief``.
     /// - Throws: ``StorageError`` if the entry does not decode, or a table cannot be read. Each feature reads
     ///   before it changes a record in memory, so the caller need only discard `state`.
     func evaluate(
@@ -61,6 +66,7 @@ extension StateMachine {
         let level = if let known = state.level { known } else { try level(in: view) }
         state.level = level
         var evaluation = TransactionEvaluation(view.state, at: view.index + 1, level, time: time)
+        evaluation.isBrief = view.state.access == .withoutWaiting
         if principal != nil {
             evaluation.principal = principal
             evaluation.tokenCount = tokens.count

@@ -93,6 +93,7 @@ extension TransactionEvaluation {
 
     /// Recounts a lease's keys. Plain writes detach a key without updating the list, so it may have stale items.
     private mutating func countKeys(of id: LeaseID, _ lease: inout LeaseRecord) throws(StorageError) {
+        try requireTime()
         // Count in the state before the entry, which may still be rejected.
         var before = TransactionEvaluation(state, at: index, level)
         let (attached, detached) = try before.keys(of: id)
@@ -272,6 +273,8 @@ extension TransactionEvaluation {
     ///
     /// - Returns: the keys that expired, and the keys whose lease expired.
     mutating func end(_ due: [Deadline]) throws(StorageError) -> (expired: [[UInt8]], leased: [[UInt8]]) {
+        // The leader takes its next step when the lane reports this one.
+        try requireTime(if: !due.isEmpty)
         var expired: [[UInt8]] = []
         var leased: [[UInt8]] = []
         // A renewed lease changes three records: itself, its old deadline and its new one.

@@ -1,7 +1,7 @@
 import VikPlatform
 import VikWire
 
-/// Evaluates one entry against the state before it, and collects its writes. Used by the apply lane.
+/// Evaluates one entry against the state before it, and collects its writes.
 ///
 /// The result depends only on the live keys, never on how they are stored. Every node therefore reaches the same
 /// result, whatever its tables and memtables look like (invariant 39).
@@ -23,6 +23,11 @@ struct TransactionEvaluation {
     /// The token behind the entry, if it names one, and how many tokens there are in that case.
     var principal: Principal?
     var tokenCount = 0
+    /// Whether it runs on a node's loop. It then throws ``StorageError/wouldWait`` rather than scan, look up or write
+    /// many keys, or copy a large value.
+    var isBrief: Bool = false
+    private static let maxBriefKeys: Int = 16
+    private static let maxBriefValueBytes: Int = 8 << 10
     private(set) var writes: [Write] = []
     /// The cluster records that the entry writes, by key; nil deletes the record.
     var records: [[UInt8]: [UInt8]?] = [:]
@@ -78,6 +83,7 @@ struct TransactionEvaluation {
         var decision = try test(transaction.conditions)
         guard !decision.outcome.isRejection else { return decision }
         let operations = decision.outcome == .then ? transaction.then : transaction.otherwise
+        try requireTime(if: operations.count > Self.maxBriefKeys)
         var deletedKeys = 0
         let branchReads = decision.outcome == .then ? along?.then : along?.otherwise
         var pendingReads = branchReads?[...] ?? []
@@ -251,24 +257,36 @@ struct TransactionEvaluation {
     mutating func find(_ key: [UInt8], bytes: Int) throws(StorageError) -> StoredValue? {
         if let write = newestWrite(of: key) { return write.value }
         if let lastFound, lastFound.bytes >= bytes, lastFound.key == key { return lastFound.value }
-        reads += 1
-        let target = SearchKey(.user, key, bound: index - 1, valueBytes: bytes)
-        let value = try state.find(target)
+        try countLookup()
+        let copied: Int = isBrief ? min(bytes, Self.maxBriefValueBytes) : bytes
+        let value = try state.find(SearchKey(.user, key, bound: index - 1, valueBytes: copied))
+        try requireTime(if: copied < bytes && value?.bytes.count ?? 0 >= copied)
         lastFound = (key, value, bytes)
         return value
     }
 
     /// The value of `key` in the system space, as of before the entry.
     mutating func storedRecord(_ key: [UInt8]) throws(StorageError) -> [UInt8]? {
-        reads += 1
+        try countLookup()
         let target = SearchKey(.system, key, bound: index - 1)
         return try state.find(target)?.bytes
+    }
+
+    private mutating func countLookup() throws(StorageError) {
+        reads += 1
+        try requireTime(if: reads > Self.maxBriefKeys)
+    }
+
+    /// Gives up a brief evaluation before work that may take long.
+    func requireTime(if isLong: @autoclosure () -> Bool = true) throws(StorageError) {
+        if isBrief, isLong() { throw .wouldWait }
     }
 
     /// The stored system records from `start` until `isIncluded` returns false.
     mutating func storedRecords(
         from start: [UInt8], atMost limit: Int = .max, while isIncluded: (UnsafeRawBufferPointer) -> Bool
     ) throws(StorageError) -> [(key: [UInt8], value: [UInt8])] {
+        try requireTime()
         var records: [(key: [UInt8], value: [UInt8])] = []
         // The cursor pauses, so that it does not scan all the tombstones after the wanted records.
         var cursor = VisibleCursor(state.cursor(), bound: index - 1, maxSkipped: Self.recordSteps)
@@ -309,6 +327,7 @@ struct TransactionEvaluation {
     private mutating func storedKeys(
         from start: [UInt8], to end: [UInt8], atMost limit: Int
     ) throws(StorageError) -> [[UInt8]] {
+        try requireTime()
         gaps.noteUse(at: index)
         guard let first = gaps.beginning(of: start, to: end) else { return [] }
         var keys: [[UInt8]] = []

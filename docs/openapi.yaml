@@ -2496,7 +2496,8 @@ components:
       in: header
       description: |
         Makes the write take effect once, however often and wherever it is sent. The key is 1 to 255 ASCII characters;
-        surrounding quotes are ignored. The header has no effect on reads and lease renewals.
+        surrounding quotes are ignored. The header has no effect on reads and lease renewals. A key of the form
+        `slot.ID.NUMBER.TAIL` replaces the earlier ones of its slot; see docs/http-api.md, "Exactly once".
       schema: {type: string, minLength: 1, maxLength: 255, pattern: '^[!#-~]([ -~]*[!#-~])?$'}
       example: 3b241101-e2bb-4255-8caf-4136c566a962
     IdempotencySince:
@@ -2851,12 +2852,15 @@ components:
             version: 7
             outcome: not_applied
     IdempotencyKeyForgotten:
-      description: "`idempotency_key_forgotten`: the cluster can no longer tell whether the request already ran."
+      description: |
+        The cluster can no longer tell whether the request already ran.
+        - `idempotency_key_forgotten`: it has forgotten keys from after `Idempotency-Since`.
+        - `idempotency_key_superseded`: another write has used the key's slot.
       content:
         application/json:
           schema:
             $ref: "#/components/schemas/Failure"
-            properties: {code: {const: idempotency_key_forgotten}}
+            properties: {code: {enum: [idempotency_key_forgotten, idempotency_key_superseded]}}
     IdempotencyKeyReused:
       description: "`idempotency_key_reused`: the key was used with a different path, condition or body."
       content:
@@ -2897,7 +2901,7 @@ components:
           and merges are behind; `error` says which. Watchers and memory are limited per HTTP thread. Bodies under 16
           KiB and responses under 64 KiB do not count. At a memory limit, a large body or response is rejected if its
           client address would become the largest user; concurrent range reads queue instead.
-        - `too_many_idempotency_keys`: `-max-idempotency-keys` is reached, and no key is 10 minutes old yet.
+        - `too_many_idempotency_keys`: `-max-idempotency-keys` is reached, and no key may be forgotten yet.
       headers:
         Retry-After: {$ref: "#/components/headers/RetryAfter"}
       content:
@@ -3718,6 +3722,7 @@ components:
         - expectation_failed
         - idempotency_key_reused
         - idempotency_key_forgotten
+        - idempotency_key_superseded
         - too_many_idempotency_keys
         - overloaded
         - head_too_large

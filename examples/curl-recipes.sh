@@ -55,7 +55,7 @@ write_key greeting "$old, moon" "If-Match: $(cat etag)"; echo
 # The function `once` retries a request with the same idempotency key, so that it takes effect exactly once. Use it in
 # place of `curl` for a counter that must be exact.
 once() {
-  key=$(od -An -N16 -tx1 /dev/urandom | tr -d ' ')
+  key=slot.$(od -An -N16 -tx1 /dev/urandom | tr -d ' ').1.$(od -An -N8 -tx1 /dev/urandom | tr -d ' ')
   curl --retry 20 --retry-delay 1 --retry-all-errors -H "Idempotency-Key: $key" "$@"
 }
 

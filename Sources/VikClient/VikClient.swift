@@ -24,7 +24,7 @@ public struct VikClient: Sendable {
         /// Watches, locks and held leases have connections of their own.
         public var maxConnections: Int
         /// Whether writes carry an idempotency key, which lets the client retry them when a node fails. Without one,
-        /// writes are cheaper for the cluster, but those in flight during a failure end with an unknown outcome.
+        /// those in flight during a failure end with an unknown outcome.
         public var usesIdempotencyKeys: Bool
         /// Must outlive the client. By default NIO's shared group is used.
         public var eventLoopGroup: MultiThreadedEventLoopGroup?

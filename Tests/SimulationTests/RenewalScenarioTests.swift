@@ -22,6 +22,8 @@ import VikWire
         init(entryCacheBytes: Int = 1 << 20) throws {
             var profile = SimulationProfile(seed: 1, nodeCount: 3)
             profile.nodeOptions.requestWait = 500
+            // All entries must need the apply lane, which these tests hang.
+            profile.nodeOptions.maxDirectOperations = 0
             profile.nodeOptions.raft.entryCacheBytes = entryCacheBytes
             let simulation = Simulation(profile)
             self.simulation = simulation

@@ -38,8 +38,8 @@ import VikClient
         var call: RequestCall
         var forwards: Bool
         var events: [Event] = []
-        /// The attempts that may have been applied.
-        var open: [(key: String?, isForwarded: Bool)] = []
+        /// The idempotency keys of the attempts that may have been applied.
+        var open: [String?] = []
 
         /// - Returns: whether another attempt follows.
         mutating func attempt(_ event: Event) -> Bool {
@@ -62,13 +62,13 @@ import VikClient
 
         private mutating func outcome(of event: Event) throws(VikError) -> RequestCall.Outcome {
             if event == .noConnection { return .failed("refused") }
-            let transmission = call.transmission(forwarded: forwards)
+            let transmission = try call.transmission(forwarded: forwards, at: RequestCallTests.start)
             let key = transmission.request.fields.first { $0.name == "Idempotency-Key" }?.value
             for earlier in open {
-                let isHarmless = earlier.key == nil && call.request.mayRepeat && !earlier.isForwarded
-                #expect(isHarmless || (key != nil && key == earlier.key), "\(events)")
+                let isHarmless = call.request.mayRepeat && call.request.path == "/lease"
+                #expect(isHarmless || (key != nil && key == earlier), "\(events)")
             }
-            if event.mayHaveArrived { open.append((key, transmission.request.path.hasSuffix("forward=true"))) }
+            if event.mayHaveArrived { open.append(key) }
             if event == .failedRedirect {
                 forwards = true
                 return .misdirected("refused")
@@ -77,8 +77,7 @@ import VikClient
                 try call.noteLoss(of: transmission, after: .seconds(1), "silent")
                 return .failed("silent")
             }
-            let hasDroppedKey = key != nil && call.dropKey(after: response)
-            return hasDroppedKey ? .busy(response) : call.outcome(of: transmission, response)
+            return call.outcome(of: response)
         }
 
         /// The deadline or a cancellation may end the call after any attempt.
@@ -122,5 +121,18 @@ import VikClient
             sequences += Run(call: call, forwards: isSet(3)).explore(depth: 3)
         }
         #expect(sequences > 1_000)
+    }
+
+    @Test func aWriteIsNotSentAgainOnceTheClusterMayForgetIt() throws {
+        var call = RequestCall(
+            APIRequest(.put, "/kv/YQ"), spareKey: "spare", endpointCount: 3, first: 0,
+            during: Self.start...Self.start + .seconds(3_600), isStrict: true, silence: .seconds(1),
+            maxAttempt: .seconds(3))
+        let sent = Self.start + .seconds(1_000)
+        call.beginAttempt(at: sent)
+        try call.noteLoss(of: call.transmission(forwarded: false, at: sent), after: .seconds(1), "silent")
+        _ = try call.transmission(forwarded: false, at: sent + .seconds(500))
+        let error = #expect(throws: VikError.self) { try call.transmission(forwarded: false, at: sent + .seconds(590)) }
+        #expect(error?.outcome == .unknown)
     }
 }

@@ -5,16 +5,10 @@ import VikTestSupport
 
 /// How a client routes and retries writes that have no idempotency key.
 @Suite(.timeLimit(.minutes(1))) struct RoutingTests {
-    /// A write that is safe to apply twice in a row, and one that is not.
-    private static let batch = request(.post, "/kv/batch", mayRepeat: true)
-    private static let put = request(.put, "/kv/YQ", mayRepeat: false)
+    private static let put = request(.put, "/kv/YQ")
 
-    private static func request(
-        _ method: APIRequest.Method, _ path: String, mayRepeat: Bool
-    ) -> APIRequest {
-        var request = APIRequest(method, path, body: ByteBuffer(string: "{}"))
-        request.mayRepeat = mayRepeat
-        return request
+    private static func request(_ method: APIRequest.Method, _ path: String) -> APIRequest {
+        APIRequest(method, path, body: ByteBuffer(string: "{}"))
     }
 
     private static func passedOn(_ request: APIRequest) -> String { request.path + "?forward=true" }
@@ -30,33 +24,22 @@ import VikTestSupport
         return VikClient(targets: targets, timeout: timeout, configuration: configuration)
     }
 
-    /// A frozen node finds a buffered batch when it resumes. By then the client has retried it elsewhere and others may
-    /// have overwritten the keys, so the node must not forward it.
-    @Test func writeThatMayBeRetriedElsewhereForbidsForwarding() async throws {
-        let frozen = try PlayedNode { _, _ in .silence }
-        let leader = try PlayedNode { _, _ in .ok }
-        #expect(try await client(frozen, leader).response(to: Self.batch).status == 200)
-        #expect(frozen.targets == [Self.direct(Self.batch)] && leader.targets == [Self.direct(Self.batch)])
-    }
-
     /// Once a client has found the leader, it contacts no other node.
     @Test(.tags(.realTime)) func redirectsAreRemembered() async throws {
         let leader = try PlayedNode { _, _ in .ok }
         let target = leader.target
         let follower = try PlayedNode { _, _ in .redirect(target) }
         let client = client(follower, follower)
-        for request in [Self.batch, Self.put, Self.batch] {
-            #expect(try await client.response(to: request).status == 200)
-        }
-        #expect(follower.targets == [Self.direct(Self.batch)])
-        #expect(leader.targets == [Self.batch, Self.put, Self.batch].map(Self.direct))
+        for _ in 0..<2 { #expect(try await client.response(to: Self.put).status == 200) }
+        #expect(follower.targets == [Self.direct(Self.put)])
+        #expect(leader.targets == [Self.put, Self.put].map(Self.direct))
     }
 
     /// An announced address may be unreachable from the client, or belong to a different node.
-    @Test(.tags(.realTime), arguments: [true, false], [true, false])
-    func writesAreForwardedIfTheLeaderIsUnreachable(announcesAddress: Bool, mayRepeat: Bool) async throws {
+    @Test(.tags(.realTime), arguments: [true, false])
+    func writesAreForwardedIfTheLeaderIsUnreachable(announcesAddress: Bool) async throws {
         let nowhere = try APITarget(url: "http://127.0.0.1:\(Ports.take())")
-        let request = mayRepeat ? Self.batch : Self.put
+        let request = Self.put
         let follower = try PlayedNode { path, _ in
             if path == Self.passedOn(request) { return .ok }
             return announcesAddress ? .redirect(nowhere) : .rejection("not_applied", code: "leader_unreachable")
@@ -78,40 +61,23 @@ import VikTestSupport
         #expect(stranger.targets.isEmpty)
     }
 
-    /// A single endpoint may be a proxy, so a request without a response may still be delivered.
-    @Test(arguments: [batch, put]) func lostResponseFromASingleEndpointIsNotRetried(request: APIRequest) async throws {
-        let proxy = try PlayedNode { _, _ in .hangUp }
-        #expect(await Self.isUnknown { try await client(proxy).response(to: request) })
-        #expect(proxy.targets == [Self.passedOn(request)])
-    }
-
-    /// Only a write that is safe to apply twice is retried. Both kinds are reported as having an unknown outcome.
-    @Test func lostResponseIsRetriedOnlyForIdempotentWrites() async throws {
-        let node = try PlayedNode { _, number in number == 0 ? .hangUp : .rejection("not_applied", code: "no_leader") }
-        #expect(await Self.isUnknown { try await client(node, node, patience: 100).response(to: Self.batch) })
-        #expect(node.targets.count >= 2)
-        let other = try PlayedNode { _, _ in .hangUp }
-        #expect(await Self.isUnknown { try await client(other, other).response(to: Self.put) })
-        #expect(other.targets == [Self.direct(Self.put)])
+    @Test(arguments: [1, 2]) func lostResponseIsNotRetried(endpoints: Int) async throws {
+        let node = try PlayedNode { _, _ in .hangUp }
+        let client = endpoints == 1 ? client(node) : client(node, node)
+        #expect(await Self.isUnknown { try await client.response(to: Self.put) })
+        #expect(node.targets == [endpoints == 1 ? Self.passedOn(Self.put) : Self.direct(Self.put)])
     }
 
     private static func isUnknown(_ send: () async throws -> APIResponse) async -> Bool {
         await #expect(throws: VikError.self) { try await send() }?.outcome == .unknown
     }
 
-    /// A write that was not applied is retried. After an unknown outcome, it is retried only if it is safe to apply
-    /// twice and went directly to a leader, since a forwarded write may still be in flight.
-    @Test func failedWriteIsRetriedOnlyIfNotAppliedOrSafeToRetry() async throws {
-        for (outcome, endpoints, request, status) in [
-            ("not_applied", 1, Self.batch, 200), ("not_applied", 1, Self.put, 200), ("not_applied", 2, Self.put, 200),
-            ("unknown", 1, Self.batch, 503), ("unknown", 2, Self.batch, 200), ("unknown", 2, Self.put, 503),
-        ] {
-            let node = try PlayedNode { _, number in number < 2 ? .rejection(outcome, code: "no_leader") : .ok }
-            let client = endpoints == 1 ? client(node) : client(node, node)
-            #expect(
-                try await client.response(to: request).status == status, "\(outcome), \(endpoints), \(request.path)")
-            #expect(node.targets.count == (status == 200 ? 3 : 1))
-        }
+    @Test(arguments: [1, 2], [("not_applied", 200), ("unknown", 503)])
+    func failedWriteIsRetriedOnlyIfNotApplied(endpoints: Int, failure: (outcome: String, status: Int)) async throws {
+        let node = try PlayedNode { _, number in number < 2 ? .rejection(failure.outcome, code: "no_leader") : .ok }
+        let client = endpoints == 1 ? client(node) : client(node, node)
+        #expect(try await client.response(to: Self.put).status == failure.status)
+        #expect(node.targets.count == (failure.status == 200 ? 3 : 1))
     }
 
     /// A stopping node, like some proxies, closes the connection after responding to the probe. The write must use a
@@ -125,11 +91,11 @@ import VikTestSupport
     /// Each page of a range deletion carries the parameters of the previous request.
     @Test func settingTheForwardParameterPreservesOtherParameters() async throws {
         let node = try PlayedNode { _, _ in .ok }
-        let request = Self.request(.delete, "/kv/range?prefix=YQ&forward=false&encoding=base64", mayRepeat: false)
+        let request = Self.request(.delete, "/kv/range?prefix=YQ&forward=false&encoding=base64")
         _ = try await client(node).response(to: request)
         // Membership changes are forwarded rather than redirected.
         _ = try await client(node, node).response(
-            to: Self.request(.post, "/cluster/members?forward=true", mayRepeat: false))
+            to: Self.request(.post, "/cluster/members?forward=true"))
         #expect(
             node.targets == ["/kv/range?prefix=YQ&encoding=base64&forward=true", "/cluster/members?forward=true"])
     }

@@ -36,7 +36,7 @@ import VikWire
     }
 
     @Test func newClusterStartsAtTheHighestLevelItsMembersSupport() throws {
-        let node = try Self.leader(others: 13, 13)
+        let node = try Self.leader(others: 14, 14)
         #expect(node.core.configuration?.level == .newest)
         let requestID = node.propose(Self.createsKey)
         node.run(.log)
@@ -57,11 +57,11 @@ import VikWire
         let rejected = node.propose(Self.needsNewestLevel)
         node.run()
         #expect(node.rejection(of: rejected) == .notEnabled)
-        node.connect(2, version: 13)
+        node.connect(2, version: 14)
         Self.pass(Self.interval, node, answering: [2, 3])
         #expect(node.core.configuration?.level == .oldest)
         #expect(node.localHello(to: 3).level == .oldest)
-        node.connect(3, version: 13)
+        node.connect(3, version: 14)
         Self.pass(Self.interval, node, answering: [2, 3])
         #expect(node.core.committedConfiguration?.configuration.level == .newest)
         #expect(node.localHello(to: 3).level == .newest)
@@ -73,7 +73,7 @@ import VikWire
 
     /// `-hold-level` at any member.
     @Test func levelDoesNotRiseWhileANodeHoldsIt() throws {
-        let node = try Self.leader(others: 13, 13, holding: .oldest)
+        let node = try Self.leader(others: 14, 14, holding: .oldest)
         #expect(node.core.configuration?.level == .oldest && node.localHello(to: 2).highestLevel == .oldest)
         Self.pass(Self.interval, node, answering: [2, 3])
         #expect(node.core.configuration?.level == .oldest)
@@ -82,16 +82,16 @@ import VikWire
     /// A node that holds back the level must not be locked out of a cluster that is already past it.
     @Test func holdIsIgnoredOnceTheClusterIsPastThatLevel() throws {
         let node = try Self.leader(others: 12, 12, holding: .oldest)
-        var hello = node.hello(of: 2, version: 13)
-        hello.minVersion = 13
+        var hello = node.hello(of: 2, version: 14)
+        hello.minVersion = 14
         node.handle(.peer(.peerAccepted(hello)))
         #expect(node.localHello(to: 2).highestLevel == .newest)
     }
 
     /// A member that is down may come back with its older build.
     @Test(.needsReleaseBuild) func levelDoesNotRiseWhileAMemberIsDown() throws {
-        let node = try Self.leader(others: 12, 13)
-        node.connect(2, version: 13)
+        let node = try Self.leader(others: 12, 14)
+        node.connect(2, version: 14)
         Self.pass(Self.interval, node, answering: [3])
         #expect(node.core.isLeader && node.core.configuration?.level == .oldest)
         Self.pass(Self.interval, node, answering: [2, 3])
@@ -100,8 +100,8 @@ import VikWire
 
     /// The member's inbound connection is the first to reveal its version.
     @Test func levelDoesNotRiseIfAMemberReturnsWithAnOlderBuild() throws {
-        let node = try Self.leader(others: 12, 13)
-        node.connect(2, version: 13)
+        let node = try Self.leader(others: 12, 14)
+        node.connect(2, version: 14)
         node.handle(.peer(.peerAccepted(node.hello(of: 2, version: 12))))
         Self.pass(Self.interval, node, answering: [2, 3])
         #expect(node.core.configuration?.level == .oldest)
@@ -115,8 +115,8 @@ import VikWire
         node.connect(2, version: 12)
         node.connect(3, version: 12)
         node.elect()
-        node.handle(.peer(.peerAccepted(node.hello(of: 2, version: 13))))
-        node.handle(.peer(.peerAccepted(node.hello(of: 3, version: 13))))
+        node.handle(.peer(.peerAccepted(node.hello(of: 2, version: 14))))
+        node.handle(.peer(.peerAccepted(node.hello(of: 3, version: 14))))
         node.tick(3, answeredBy: [2])
         #expect(node.core.configuration?.level == .oldest)
         node.tick(3, answeredBy: [2, 3])
@@ -125,18 +125,18 @@ import VikWire
 
     /// There is no telling which build it will come back with.
     @Test(.needsReleaseBuild) func levelDoesNotRiseWhileAConnectionIsBroken() throws {
-        let node = try Self.leader(others: 12, 13)
-        node.handle(.peer(.peerAccepted(node.hello(of: 2, version: 13))))
+        let node = try Self.leader(others: 12, 14)
+        node.handle(.peer(.peerAccepted(node.hello(of: 2, version: 14))))
         node.handle(.peer(.peerDisconnected(ShellHarness.member(2))))
         Self.pass(Self.interval, node, answering: [2, 3])
         #expect(node.core.configuration?.level == .oldest)
-        node.connect(2, version: 13)
+        node.connect(2, version: 14)
         Self.pass(Self.interval, node, answering: [2, 3])
         #expect(node.core.configuration?.level == .newest)
     }
 
     @Test func newClusterStartsAtTheOldestLevelThoughAFounderHoldsALowerOne() throws {
-        #expect(try Self.leader(others: 1, 13).core.configuration?.level == .oldest)
+        #expect(try Self.leader(others: 1, 14).core.configuration?.level == .oldest)
     }
 
     @Test func oldStoreRisesWithOnlyAMajorityAndBeforeAnyWrite() throws {

@@ -121,7 +121,7 @@ import VikWire
             { [node.put([UInt8](repeating: 0, count: 9_000))] },
             { (0..<17).map { node.put([$0]) } },
             { [node.delete((0..<17).map { "key\($0)" })] },
-            { [node.propose(Proposal(Transaction(then: [.put(key: [1], value: [1])])))] },
+            { [node.propose(Proposal(Transaction(then: [.deleteRange(start: [1], end: [], limit: 1)])))] },
         ]
         for write in dear {
             let requestIDs = write()

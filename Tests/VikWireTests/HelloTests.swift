@@ -34,12 +34,12 @@ import VikWire
     }
 
     @Test func versionRangesMustOverlap() {
-        #expect(Self.hello { $0.maxVersion = 14 } == nil)
+        #expect(Self.hello { $0.maxVersion = 15 } == nil)
         #expect(
             Self.hello {
-                $0.minVersion = 14
-                $0.maxVersion = 15
-            } == .unknown(field: "protocol version", value: 14))
+                $0.minVersion = 15
+                $0.maxVersion = 16
+            } == .unknown(field: "protocol version", value: 15))
         #expect(
             Self.hello {
                 $0.minVersion = 0
@@ -54,10 +54,10 @@ import VikWire
 
     @Test func laterVersionsAreRecognizedByTheirFirstBytes() {
         let bytes = SpecExamples["hello"].reframed { body in
-            body.setInteger(UInt32(0x000E_000F), at: body.readerIndex + 8)
+            body.setInteger(UInt32(0x000F_0010), at: body.readerIndex + 8)
             body.moveWriterIndex(to: body.readerIndex + 12)
         }
-        #expect(Self.rejection(of: bytes) == .unknown(field: "protocol version", value: 14))
+        #expect(Self.rejection(of: bytes) == .unknown(field: "protocol version", value: 15))
     }
 
     @Test func unknownFeaturesAreIgnored() {

@@ -9,13 +9,16 @@ import java.net.http.HttpRequest;
 import java.net.http.HttpResponse;
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.security.SecureRandom;
 import java.time.Duration;
+import java.util.Deque;
 import java.util.HashMap;
+import java.util.HexFormat;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.Scanner;
-import java.util.UUID;
+import java.util.concurrent.ConcurrentLinkedDeque;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
@@ -50,6 +53,14 @@ public final class VikDB {
 
   /** A key's value, and its version for a condition. */
   public record Entry(String value, String etag) {}
+
+  /** The cluster remembers only the last write of each slot. */
+  private record Slot(String id, long number) {}
+
+  private final SecureRandom random = new SecureRandom();
+
+  /** The slots that no write is using. */
+  private final Deque<Slot> slots = new ConcurrentLinkedDeque<>();
 
   private final HttpClient http =
       HttpClient.newBuilder().version(HttpClient.Version.HTTP_1_1).build();
@@ -111,7 +122,7 @@ public final class VikDB {
   }
 
   private long count(String path) throws IOException, InterruptedException {
-    var number = NUMBER.matcher(send("POST", path, writeHeaders(Map.of()), "", 0, 200).body());
+    var number = NUMBER.matcher(sendOnce("POST", path, Map.of(), "", 200).body());
     if (!number.find()) {
       throw new IOException("the response to an increment is not VikDB's");
     }
@@ -120,17 +131,31 @@ public final class VikDB {
 
   private boolean write(String method, String path, String value, Map<String, String> condition)
       throws IOException, InterruptedException {
-    return send(method, path, writeHeaders(condition), value, 0, 412).statusCode() == 200;
+    return sendOnce(method, path, condition, value, 412).statusCode() == 200;
   }
 
-  private static Map<String, String> writeHeaders(Map<String, String> condition) {
+  /** All attempts have the same idempotency key, so the cluster applies only one of them. */
+  private HttpResponse<String> sendOnce(
+      String method, String path, Map<String, String> condition, String body, int expected)
+      throws IOException, InterruptedException {
     if (!WRITE_HEADERS.containsAll(condition.keySet())) {
       throw new IllegalArgumentException("the condition may have only " + WRITE_HEADERS);
     }
-    // All attempts have the same idempotency key, so the cluster applies only one of them.
+    var last = slots.poll();
+    var slot = last == null ? new Slot(randomHex(16), 1) : new Slot(last.id(), last.number() + 1);
     var headers = new HashMap<>(condition);
-    headers.putIfAbsent("Idempotency-Key", UUID.randomUUID().toString());
-    return headers;
+    var key = "slot." + slot.id() + "." + slot.number() + "." + randomHex(8);
+    headers.putIfAbsent("Idempotency-Key", key);
+    var response = send(method, path, headers, body, 0, expected);
+    // After an error the slot is dropped, because a clone of this process may be using it.
+    slots.push(slot);
+    return response;
+  }
+
+  private String randomHex(int count) {
+    var bytes = new byte[count];
+    random.nextBytes(bytes);
+    return HexFormat.of().formatHex(bytes);
   }
 
   private static String ttlParameter(Duration ttl) {
@@ -193,7 +218,8 @@ public final class VikDB {
       int waitSeconds,
       int expected)
       throws IOException, InterruptedException {
-    long deadline = System.nanoTime() + TimeUnit.SECONDS.toNanos(RETRY_SECONDS);
+    // This clock counts a suspend, after which the cluster may have forgotten the idempotency key.
+    long deadline = System.currentTimeMillis() + TimeUnit.SECONDS.toMillis(RETRY_SECONDS);
     while (true) {
       long current = route.get();
       var url = URI.create(endpoints.get((int) (current % endpoints.size())) + "/raw/" + path);
@@ -226,11 +252,11 @@ public final class VikDB {
       } finally {
         attempt.cancel(true);
       }
-      if (System.nanoTime() - deadline > 0) {
+      Thread.sleep(pauseMillis);
+      if (System.currentTimeMillis() > deadline) {
         throw new IOException(
             "no node could serve it, but a write may have taken effect: " + failure);
       }
-      Thread.sleep(pauseMillis);
     }
   }
 

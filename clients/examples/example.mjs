@@ -4,7 +4,7 @@
 //     node example.mjs        each press of Enter adds 1 to demo/counter
 
 import { Buffer } from "node:buffer";
-import { randomUUID } from "node:crypto";
+import { randomBytes } from "node:crypto";
 import { readFileSync } from "node:fs";
 import process from "node:process";
 import { createInterface } from "node:readline";
@@ -34,13 +34,9 @@ function ttlParameter(ttl) {
     return `ttl=${ttl}`;
 }
 
-/** @param {Record<string, string>} condition */
-function writeHeaders(condition) {
-    if (condition?.constructor !== Object || Object.keys(condition).some((name) => !WRITE_HEADERS.includes(name))) {
-        throw new TypeError(`the condition must be a plain object with only ${WRITE_HEADERS.join(", ")}`);
-    }
-    // All attempts have the same idempotency key, so the cluster applies only one of them.
-    return { ...condition, "Idempotency-Key": condition["Idempotency-Key"] ?? randomUUID() };
+/** @param {number} count */
+function randomHex(count) {
+    return randomBytes(count).toString("hex");
 }
 
 /** A proxy that compresses turns `"7"` into `W/"7"` or `"7-gzip"`, which no write matches. @param {Headers} headers */
@@ -54,6 +50,8 @@ export class VikDB {
     #token;
     /** Grows with each failure, and chooses the endpoint. */
     #route = 0;
+    /** The slots that no write is using. @type {{ id: string, number: number }[]} */
+    #slots = [];
 
     /** @param {string[]} endpoints @param {string} [token] */
     constructor(endpoints, token) {
@@ -87,7 +85,7 @@ export class VikDB {
      * @param {string} key @param {Record<string, string>} [condition]
      */
     async delete(key, condition = {}) {
-        const reply = await this.#send("DELETE", encode(key), writeHeaders(condition), [200, 412]);
+        const reply = await this.#sendOnce("DELETE", encode(key), condition, [200, 412]);
         return reply.status === 200;
     }
 
@@ -97,7 +95,7 @@ export class VikDB {
      */
     async increment(key, by = 1, ttl) {
         const path = `${encode(key)}?increment=${BigInt(by)}&${ttlParameter(ttl)}`;
-        const reply = await this.#send("POST", path, writeHeaders({}), [200]);
+        const reply = await this.#sendOnce("POST", path, {}, [200]);
         // JSON.parse would round a large counter.
         const number = reply.body.match(/"number":(-?\d+)/);
         if (!number) throw new Error("the response to an increment is not VikDB's");
@@ -151,8 +149,25 @@ export class VikDB {
     async #write(path, value, condition) {
         // fetch would store an object as "[object Object]", and undefined as an empty value.
         if (typeof value !== "string") throw new TypeError(`the value must be a string, not ${typeof value}`);
-        const reply = await this.#send("PUT", path, writeHeaders(condition), [200, 412], value);
+        const reply = await this.#sendOnce("PUT", path, condition, [200, 412], value);
         return reply.status === 200;
+    }
+
+    /**
+     * All attempts at a write have the same idempotency key, so the cluster applies only one of them.
+     * @param {string} method @param {string} path @param {Record<string, string>} condition
+     * @param {number[]} expected @param {string} [body]
+     */
+    async #sendOnce(method, path, condition, expected, body) {
+        if (condition?.constructor !== Object || Object.keys(condition).some((name) => !WRITE_HEADERS.includes(name))) {
+            throw new TypeError(`the condition must be a plain object with only ${WRITE_HEADERS.join(", ")}`);
+        }
+        const slot = this.#slots.pop() ?? { id: randomHex(16), number: 0 };
+        const key = condition["Idempotency-Key"] ?? `slot.${slot.id}.${++slot.number}.${randomHex(8)}`;
+        const reply = await this.#send(method, path, { ...condition, "Idempotency-Key": key }, expected, body);
+        // After an error the slot is dropped, because a clone of this process may be using it.
+        this.#slots.push(slot);
+        return reply;
     }
 
     /**
@@ -162,7 +177,8 @@ export class VikDB {
      * @returns {Promise<Reply>}
      */
     async #send(method, path, headers, expected, body, waitMs = 0) {
-        const deadline = performance.now() + RETRY_MS;
+        // This clock counts a suspend, after which the cluster may have forgotten the idempotency key.
+        const deadline = Date.now() + RETRY_MS;
         while (true) {
             const route = this.#route;
             const url = `${this.#endpoints[route % this.#endpoints.length]}/raw/${path}`;
@@ -187,13 +203,13 @@ export class VikDB {
             if (![0, 429, 502, 503, 504].includes(status)) {
                 throw new Error(`${method} ${url}: ${status} ${text.trim()}`);
             }
-            if (performance.now() > deadline) {
+            if (status !== 429) this.#route = Math.max(this.#route, route + 1);
+            await sleep(pause * 1000);
+            if (Date.now() > deadline) {
                 throw new Error(
                     `${method} ${url}: no node could serve it, but a write may have taken effect: ${text.trim()}`,
                 );
             }
-            if (status !== 429) this.#route = Math.max(this.#route, route + 1);
-            await sleep(pause * 1000);
         }
     }
 }

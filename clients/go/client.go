@@ -24,6 +24,7 @@ type Client struct {
 	// Renewals and releases have connections of their own, so that other calls cannot cost a lock.
 	calls, upkeep, polls, queues, streams *pool
 
+	slots slotStack
 	route atomic.Pointer[route]
 	// Until then, followers are asked to forward writes, because their redirects were of no use.
 	forwardUntil atomic.Pointer[time.Time]
@@ -121,13 +122,13 @@ func (c *Client) join(first, second context.Context) (context.Context, context.C
 type pool struct {
 	transports []*http.Transport
 	// Holds a value for each attempt under way. It is nil if there is no limit.
-	slots chan struct{}
+	places chan struct{}
 }
 
 func newPool(endpoints []string, dialer *dialer, size int) *pool {
 	p := &pool{}
 	if size > 0 {
-		p.slots = make(chan struct{}, size)
+		p.places = make(chan struct{}, size)
 	}
 	for range endpoints {
 		// A Transport follows no redirects and, with these settings, uses no proxy.

@@ -185,15 +185,32 @@ func TestATouchNeedsTheKeysVersion(t *testing.T) {
 	expect(t, must(db.Get(ctx, "touched")).ExpiresIn > 2*time.Hour, true)
 }
 
+var slotKey = regexp.MustCompile(`^slot\.([0-9a-f]{32})\.(\d+)\.([0-9a-f]{16})$`)
+
+func TestWritesShareASlotUntilAnotherProcessHasUsedIt(t *testing.T) {
+	superseded := respond(410, `{"success":false,"code":"idempotency_key_superseded","outcome":"unknown"}`)
+	url, requests := fakeNode(t, written, superseded, written)
+	db := connect(t, url)
+	must(db.Put(ctx, "a", nil))
+	expect(t, failure(db.Put(ctx, "a", nil)), vikdb.ErrOutcomeUnknown)
+	must(db.Put(ctx, "a", nil))
+	var keys [][]string
+	for _, request := range requests() {
+		keys = append(keys, slotKey.FindStringSubmatch(request.Header.Get("Idempotency-Key")))
+	}
+	expect(t, []string{keys[0][2], keys[1][2], keys[2][2]}, []string{"1", "2", "1"})
+	expect(t, keys[0][1] == keys[1][1] && keys[1][1] != keys[2][1] && keys[0][3] != keys[1][3], true)
+}
+
 func TestAllAttemptsAtAWriteHaveOneIdempotencyKey(t *testing.T) {
-	overloaded := respond(429, `{"success":false,"code":"overloaded"}`, "Retry-After", "1")
-	url, requests := fakeNode(t, hangUp, respond(502, "proxy"), overloaded, written)
+	full := respond(429, `{"success":false,"code":"too_many_idempotency_keys"}`, "Retry-After", "1")
+	url, requests := fakeNode(t, full, hangUp, respond(502, "proxy"), written)
 	began := time.Now()
 	expect(t, must(connect(t, url).Put(ctx, "a", nil)), uint64(7))
 	expect(t, time.Since(began) >= time.Second, true)
 	expect(t, len(requests()), 4)
 	for _, request := range requests() {
-		expect(t, len(request.Header.Get("Idempotency-Key")), 32)
+		expect(t, slotKey.MatchString(request.Header.Get("Idempotency-Key")), true)
 		expect(t, request.Header.Get("Idempotency-Key"), requests()[0].Header.Get("Idempotency-Key"))
 	}
 }

@@ -23,6 +23,8 @@ const (
 	// How often to connect again at once, to reach another node behind a load balancer. If that picks at random, it
 	// misses one of three nodes twice in a million searches.
 	maxRedials int = 32
+	// The cluster remembers an idempotency key for ten minutes at least, which leaves the last attempt one to arrive.
+	maxRetryTime time.Duration = 9 * time.Minute
 )
 
 // call is the attempts at one request. Endpoints are tried in turn, with a pause after each round.
@@ -33,8 +35,9 @@ type call struct {
 	deadline    time.Time
 	// It is nil until the first attempt has its turn, because those ahead may find a failed node.
 	route *route
-	// The idempotency key of all attempts.
+	// The idempotency key of all attempts, and its slot unless the caller chose the key.
 	key     string
+	slot    *slot
 	backoff backoff
 	pause   time.Duration
 	// The positions that have redirected or failed, and those that no longer have the wanted state.
@@ -43,6 +46,8 @@ type call struct {
 	isForwarded       bool
 	hasReplacedToken  bool
 	mayBeApplied      bool
+	// When the first attempt began that may have been applied.
+	openSince time.Time
 	// What to report if the time runs out. A node's own explanation beats the news that another node is down.
 	reason    string
 	rejection *Error
@@ -75,9 +80,11 @@ func (c *Client) send(ctx context.Context, r request) (*reply, error) {
 	if len(k.encodedBody) > maxRequestBytes {
 		return nil, newError("too_large", "the request is larger than %d MiB", maxRequestBytes>>20)
 	}
-	if k.key == "" && r.writesKeys() {
-		k.key = newIdempotencyKey()
-	}
+	defer func() {
+		if k.slot != nil {
+			c.slots.giveBack(k.slot)
+		}
+	}()
 	for k.awaitTurn(ctx) {
 		if reply, err := k.try(ctx); reply != nil || err != nil {
 			return reply, err
@@ -86,27 +93,27 @@ func (c *Client) send(ctx context.Context, r request) (*reply, error) {
 	return nil, k.finalError(ctx)
 }
 
-// awaitTurn takes a slot for the next attempt, unless the call is over.
+// awaitTurn takes a place in the pool for the next attempt, unless the call is over.
 func (k *call) awaitTurn(ctx context.Context) bool {
 	if k.pause > 0 {
 		sleep(ctx, least(k.pause, time.Until(k.deadline)))
 		k.pause = 0
 	}
-	if ctx.Err() != nil || k.client.lifetime.Err() != nil || !time.Now().Before(k.deadline) {
+	if ctx.Err() != nil || k.client.lifetime.Err() != nil || !time.Now().Before(k.deadline) || k.mayBeForgotten() {
 		return false
 	}
-	if k.pool.slots == nil {
+	if k.pool.places == nil {
 		return true
 	}
 	select {
-	case k.pool.slots <- struct{}{}:
+	case k.pool.places <- struct{}{}:
 		return true
 	default:
 	}
 	ctx, cancel := context.WithDeadline(ctx, k.deadline)
 	defer cancel()
 	select {
-	case k.pool.slots <- struct{}{}:
+	case k.pool.places <- struct{}{}:
 		return true
 	case <-ctx.Done():
 	case <-k.client.lifetime.Done():
@@ -114,16 +121,30 @@ func (k *call) awaitTurn(ctx context.Context) bool {
 	return false
 }
 
+// mayBeForgotten reports whether a retry could apply the write again. It asks both clocks, because the monotonic one
+// stops during a suspend.
+func (k *call) mayBeForgotten() bool {
+	return k.mayBeApplied && k.writesKeys() &&
+		(time.Since(k.openSince) >= maxRetryTime || time.Since(k.openSince.Round(0)) >= maxRetryTime)
+}
+
 // try makes one attempt. It returns neither a reply nor an error if another should follow.
 func (k *call) try(ctx context.Context) (*reply, error) {
 	if k.route == nil {
 		k.route = k.client.route.Load()
 	}
+	if k.key == "" && k.writesKeys() {
+		k.slot = k.client.slots.take()
+		k.key = k.slot.nextKey()
+	}
 	token, began := *k.client.token.text.Load(), time.Now()
+	if !k.mayBeApplied {
+		k.openSince = began
+	}
 	attempt := k.nextAttempt(token)
 	reply, err := attempt.run(ctx)
-	if k.pool.slots != nil {
-		<-k.pool.slots
+	if k.pool.places != nil {
+		<-k.pool.places
 	}
 	if err != nil {
 		return nil, k.fail(ctx, err, attempt.wasSent.Load(), time.Since(began))
@@ -169,9 +190,6 @@ func (k *call) nextAttempt(token string) *attempt {
 		k.isForwarded = len(k.client.endpoints) == 1 || time.Now().Before(*k.client.forwardUntil.Load())
 		a.url = k.endpoint() + withParameter(k.target, "forward", strconv.FormatBool(k.isForwarded))
 	}
-	if !k.canRepeat() {
-		a.silence = k.timeout
-	}
 	return a
 }
 
@@ -193,9 +211,6 @@ func (k *call) fail(ctx context.Context, cause error, wasSent bool, took time.Du
 		k.silence *= 2
 	}
 	k.moveOn()
-	if wasSent && !k.canRepeat() {
-		return k.finalError(ctx)
-	}
 	return nil
 }
 
@@ -208,19 +223,19 @@ func (k *call) reject(ctx context.Context, reply *reply) error {
 	case reply.Code == "gone" && k.readsPast:
 		k.rejection = err
 		return k.searchForState(ctx)
-	case reply.invitesRetry() && (k.canRepeat() || !isOpen):
+	case reply.invitesRetry():
 		if k.rejection == nil || k.rejection.Code != "gone" {
 			k.rejection = err
 		}
-		if reply.Code == "too_many_idempotency_keys" && !k.mayBeApplied && k.idempotencyKey == "" {
-			k.key = ""
-		} else if reply.status == http.StatusTooManyRequests {
+		if reply.status == http.StatusTooManyRequests {
 			seconds, _ := strconv.Atoi(reply.header.Get("Retry-After"))
 			k.pause = least(time.Duration(seconds)*time.Second, k.silence) + k.backoff.next()
 		} else {
 			k.moveOn()
 		}
 		return nil
+	case reply.Code == "idempotency_key_superseded":
+		k.slot = nil
 	case reply.status >= 500:
 		k.client.movePast(k.route)
 	}
@@ -290,7 +305,6 @@ func (k *call) moveOn() {
 }
 
 func (k *call) endpoint() string   { return k.client.endpoints[k.route.position] }
-func (k *call) canRepeat() bool    { return !k.writesKeys() || k.key != "" }
 func (k *call) couldForward() bool { return k.writesKeys() && !k.isForwarded }
 
 func (k *call) finalError(ctx context.Context) error {

@@ -3,7 +3,6 @@ package vikdb
 import (
 	"context"
 	"crypto/rand"
-	"encoding/hex"
 	"hash/crc32"
 	"os"
 	"strconv"
@@ -60,8 +59,6 @@ func (b *backoff) next() time.Duration {
 
 // jitter returns a random part of limit. math/rand would give every process the same sequence before Go 1.20.
 func jitter(limit time.Duration) time.Duration { return limit * time.Duration(random(1)[0]) / 256 }
-
-func newIdempotencyKey() string { return hex.EncodeToString(random(16)) }
 
 func random(count int) []byte {
 	bytes := make([]byte, count)

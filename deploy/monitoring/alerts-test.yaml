@@ -440,6 +440,26 @@ tests:
         eval_time: 2h
         exp_samples: []
 
+  - name: idempotency keys and slots each have the whole limit
+    interval: 1m
+    input_series:
+      - series: vikdb_idempotency_limit{instance="a",cluster="c"}
+        values: 1000x90
+      - series: vikdb_idempotency_keys{instance="a",cluster="c"}
+        values: 700x29 800x29 0x30
+      - series: vikdb_idempotency_slots{instance="a",cluster="c"}
+        values: 700x59 900x30
+    promql_expr_test:
+      - expr: ALERTS
+        eval_time: 25m
+        exp_samples: []
+      - expr: count(ALERTS{alertname="VikDBIdempotencyLimitNear",alertstate="firing"})
+        eval_time: 50m
+        exp_samples: [{value: 1}]
+      - expr: count(ALERTS{alertname="VikDBIdempotencyLimitNear",alertstate="firing"})
+        eval_time: 80m
+        exp_samples: [{value: 1}]
+
   - name: leadership moves every five minutes
     interval: 1m
     input_series:

@@ -282,6 +282,20 @@ groups:
             up at this load.
           runbook: 'docs/runbook.md, "Disk and engine"'
 
+      - alert: VikDBIdempotencyLimitNear
+        expr: >-
+          max by (cluster) (vikdb_idempotency_keys / vikdb_idempotency_limit) >= 0.8
+          or max by (cluster) (vikdb_idempotency_slots / vikdb_idempotency_limit) >= 0.8
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Cluster {{ $labels.cluster }} is near its limit of idempotency keys or slots"
+          description: >-
+            At the limit it forgets them within less than a day, so a late retry could apply a write twice. vikdb status
+            says what to do.
+          runbook: 'docs/limits.md, "Idempotency keys"'
+
       - alert: VikDBAuditLinesLost
         expr: increase(vikdb_audit_lines_dropped_total[1h]) > 0
         labels:

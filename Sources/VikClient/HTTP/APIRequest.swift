@@ -23,7 +23,7 @@ package struct APIRequest: Sendable {
     package var fields: [(name: String, value: String)] = []
     /// JSON.
     package var body: ByteBuffer?
-    /// Whether applying it twice in a row is harmless.
+    /// Whether applying it twice in a row is harmless. A write of keys needs an idempotency key all the same.
     package var mayRepeat: Bool
     /// For writes of keys. If nil, the client chooses one.
     package var idempotencyKey: String?

@@ -3,18 +3,14 @@ import NIOHTTP1
 /// The attempts at one request: what each sends, whether another follows, and what the caller is told. It has no clock
 /// or connection; ``RequestRouter`` carries it out.
 ///
-/// A write that may have arrived is never reported as not applied. It is sent again only with the same idempotency key,
-/// or under the rule of ``RoutedRequest``.
+/// A write that may have arrived is never reported as not applied. A write of keys is sent again only with the same
+/// idempotency key, because a frozen node may deliver an earlier attempt after others have overwritten its effect.
 package struct RequestCall: Sendable {
     /// The request as it is sent to one node.
     package struct Transmission: Sendable {
         package let request: APIRequest
         /// How long the node may be silent.
         let silence: Duration
-        fileprivate let routed: RoutedRequest
-        fileprivate let hasKey: Bool
-
-        var canRetry: Bool { routed.mayRepeat || hasKey }
     }
 
     /// How an attempt at one endpoint, with its redirects, has ended.
@@ -36,6 +32,9 @@ package struct RequestCall: Sendable {
         case moveOn(RetrySchedule.Step, keepsConnection: Bool)
     }
 
+    /// The cluster remembers an idempotency key for ten minutes at least, which leaves the last attempt one to arrive.
+    private static let maxRetryTime: Duration = .seconds(9 * 60)
+
     package let request: APIRequest
     /// If false, every endpoint gets a full attempt even after the deadline.
     let isStrict: Bool
@@ -52,9 +51,9 @@ package struct RequestCall: Sendable {
     private let maxAttempt: Duration
     private let hasSingleEndpoint: Bool
     private var schedule: RetrySchedule
-    private var idempotencyKey: String?
-    /// Whether an earlier attempt may have been applied.
-    private var mayBeApplied: Bool = false
+    private let idempotencyKey: String?
+    /// When the first attempt began that may have been applied. This clock counts the time of a suspend.
+    private var openSince: ContinuousClock.Instant?
     /// Whether a node has got the request, and has then been silent for as long as it may.
     private var hasMetSilence: Bool = false
     /// A node's own explanation is more useful than the news that another node is down.
@@ -72,7 +71,7 @@ package struct RequestCall: Sendable {
         self.isStrict = isStrict
         self.silence = silence
         self.maxAttempt = maxAttempt
-        idempotencyKey = request.idempotencyKey ?? spareKey
+        idempotencyKey = request.isRoutedByClient ? request.idempotencyKey ?? spareKey : nil
         start = time.lowerBound
         attemptStart = start
         deadline = time.upperBound
@@ -84,6 +83,10 @@ package struct RequestCall: Sendable {
     /// The endpoint of the next attempt.
     var position: Int { schedule.position }
 
+    /// Whether the request may be sent again after an unknown outcome.
+    var canRetry: Bool { request.isRoutedByClient ? idempotencyKey != nil : request.mayRepeat }
+    private var mayBeApplied: Bool { openSince != nil }
+
     func hasTimedOut(at now: ContinuousClock.Instant) -> Bool { isStrict && deadline <= now }
 
     func limit(_ silence: Duration) -> WaitLimit { WaitLimit(silence: silence, deadline: isStrict ? deadline : nil) }
@@ -92,16 +95,6 @@ package struct RequestCall: Sendable {
 
     package mutating func beginAttempt(at now: ContinuousClock.Instant) { attemptStart = now }
 
-    /// Whether a follower should forward the write, now that its redirect has failed.
-    ///
-    /// During an election a redirect may point to the dead leader. A forwarded write cannot be retried after silence,
-    /// so writes that otherwise could be wait for the election first.
-    var fallsBackToForwarding: Bool {
-        guard request.mayRepeat else { return true }
-        let timeForElection = min((deadline - start) / 2, maxAttempt)
-        return schedule.hasTriedOthers && attemptStart - start >= timeForElection
-    }
-
     /// Whether this attempt may use all the remaining time, even if the request could be retried elsewhere.
     private var isLastAttempt: Bool {
         // A single endpoint may be a proxy with a frozen node. A write finds that out by its probe.
@@ -109,15 +102,16 @@ package struct RequestCall: Sendable {
         return schedule.hasTriedOthers && !isStrict && !mayTryAnotherNode
     }
 
-    package func transmission(forwarded: Bool) -> Transmission {
-        let routed = RoutedRequest(request, forwarded: forwarded)
-        let needsKey = request.idempotencyKey != nil || !routed.mayRepeat
-        let key = request.isRoutedByClient && needsKey ? idempotencyKey : nil
-        var sent = routed.request
-        if let key { sent.fields.append((name: "Idempotency-Key", value: key)) }
-        let canMoveOn = (routed.mayRepeat || key != nil) && !isLastAttempt
+    /// - Throws: if the cluster may have forgotten an earlier attempt by now.
+    package func transmission(forwarded: Bool, at now: ContinuousClock.Instant) throws(VikError) -> Transmission {
+        var sent: APIRequest = request.isRoutedByClient ? request.routed(forwarded: forwarded) : request
+        if let idempotencyKey {
+            if let openSince, now - openSince >= Self.maxRetryTime { throw .lost(reason) }
+            sent.fields.append((name: "Idempotency-Key", value: idempotencyKey))
+        }
+        let canMoveOn = canRetry && !isLastAttempt
         let patience = canMoveOn ? silence + request.pollTime : max(deadline - attemptStart, maxAttempt)
-        return Transmission(request: sent, silence: patience, routed: routed, hasKey: key != nil)
+        return Transmission(request: sent, silence: patience)
     }
 
     /// Records that the request was sent, but got no response.
@@ -126,24 +120,21 @@ package struct RequestCall: Sendable {
     package mutating func noteLoss(of transmission: Transmission, after waited: Duration, _ reason: String)
         throws(VikError)
     {
-        guard transmission.canRetry else { throw .lost(reason) }
-        if request.isWrite { mayBeApplied = true }
+        guard canRetry else { throw .lost(reason) }
+        if request.isWrite { openSince = openSince ?? attemptStart }
         if waited >= transmission.silence { hasMetSilence = true }
     }
 
-    /// Continues without the client's own idempotency key, if the cluster has no room for it and nothing depends on it.
-    ///
-    /// - Returns: whether it does.
-    package mutating func dropKey(after response: APIResponse) -> Bool {
-        let isRejected = response.rejection?.code == "too_many_idempotency_keys"
-        guard isRejected, request.idempotencyKey == nil, !mayBeApplied else { return false }
-        idempotencyKey = nil
-        return true
+    package func outcome(of response: APIResponse) -> Outcome {
+        maySucceedLater(response) ? .busy(response) : .responded(response)
     }
 
-    package func outcome(of transmission: Transmission, _ response: APIResponse) -> Outcome {
-        transmission.routed.maySucceedLater(response, hasKey: transmission.hasKey)
-            ? .busy(response) : .responded(response)
+    /// Whether a retry is both safe and likely to help.
+    private func maySucceedLater(_ response: APIResponse) -> Bool {
+        let isInvited = response.headers.contains(name: "Retry-After")
+        if canRetry { return isInvited || 502...504 ~= response.status }
+        guard isInvited, let rejection = response.rejection else { return false }
+        return rejection.outcome == "not_applied" || request.path.hasPrefix("/cluster/")
     }
 
     // MARK: Between attempts
@@ -163,7 +154,7 @@ package struct RequestCall: Sendable {
         case .busy(let response):
             if !request.isPatient, !mayBeApplied { return response }
             busy = response
-            if request.isWrite, response.leavesOutcomeOpen { mayBeApplied = true }
+            if request.isWrite, response.leavesOutcomeOpen { openSince = openSince ?? attemptStart }
             reason = "\(endpoint()) cannot serve it yet"
         case .failed(let why), .misdirected(let why):
             // An attempt that was cut short says less than the one before it.
@@ -201,46 +192,19 @@ extension VikError {
     }
 }
 
-/// A request that tells followers whether to forward it, which decides whether it can be retried.
-///
-/// **A frozen node processes its pending requests when it wakes up.** By then the client may have retried the write
-/// elsewhere, and others may have overwritten it. So a write without an idempotency key is retried after silence only
-/// if the node was told not to forward it. A follower then merely redirects, and a deposed leader's entry is either
-/// discarded or ordered before all later ones.
-struct RoutedRequest {
-    let request: APIRequest
-    /// Whether to retry it even if its outcome is unknown.
-    let mayRepeat: Bool
-
-    init(_ request: APIRequest, forwarded: Bool) {
-        guard request.isRoutedByClient else {
-            self.request = request
-            mayRepeat = request.mayRepeat
-            return
-        }
-        let parts = request.path.split(separator: "?", maxSplits: 1)
-        let parameters = parts.dropFirst().flatMap { $0.split(separator: "&") }.filter { !$0.hasPrefix("forward=") }
-        var write = request
-        write.path = "\(parts[0])?" + (parameters + ["forward=\(forwarded)"]).joined(separator: "&")
-        self.request = write
-        mayRepeat = request.mayRepeat && !forwarded
-    }
-
-    /// Whether a retry is both safe and likely to help.
-    ///
-    /// - Parameter hasKey: whether it was sent with an idempotency key.
-    func maySucceedLater(_ response: APIResponse, hasKey: Bool) -> Bool {
-        let isInvited = response.headers.contains(name: "Retry-After")
-        if mayRepeat || hasKey { return isInvited || 502...504 ~= response.status }
-        guard isInvited, let rejection = response.rejection else { return false }
-        return rejection.outcome == "not_applied" || request.path.hasPrefix("/cluster/")
-    }
-}
-
 extension APIRequest {
     /// The client can take writes of keys to the leader itself. Membership changes must be forwarded, because a node
     /// accepts them only from its own machine and from other members.
     var isRoutedByClient: Bool { isWrite && path.hasPrefix("/kv/") }
+
+    /// The same request, which tells a follower whether to forward it or to redirect.
+    fileprivate func routed(forwarded: Bool) -> APIRequest {
+        let parts = path.split(separator: "?", maxSplits: 1)
+        let parameters = parts.dropFirst().flatMap { $0.split(separator: "&") }.filter { !$0.hasPrefix("forward=") }
+        var write = self
+        write.path = "\(parts[0])?" + (parameters + ["forward=\(forwarded)"]).joined(separator: "&")
+        return write
+    }
 }
 
 extension APIResponse {

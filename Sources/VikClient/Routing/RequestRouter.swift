@@ -37,7 +37,7 @@ struct RequestRouter: Sendable {
     /// A node that was silent this long before a cancellation is not tried first next time. Otherwise a caller with a
     /// short timeout of its own would never get past a hung node.
     private static let suspiciousSilence = Duration.milliseconds(100)
-    /// How long a fallback lasts: to forwarding, or to writes without idempotency keys.
+    /// How long writes are forwarded after a redirect has failed.
     private static let fallbackTime = Duration.seconds(60)
     /// However short the timeout, a node is not given up for another sooner than this.
     private static let minAttempt = Duration.milliseconds(500)
@@ -55,7 +55,7 @@ struct RequestRouter: Sendable {
     private var hasConnected = false
     private var connection: NodeConnection?
     private var lastResponse = Instant.now
-    private var keylessUntil = Instant.now
+    private var slot = IdempotencySlot()
 
     /// - Parameter endpoints: at least one, in the order in which to try them.
     init(_ endpoints: [APITarget], _ dialer: Dialer) {
@@ -94,9 +94,9 @@ struct RequestRouter: Sendable {
         if let end = route.forwardsUntil, end <= start {
             route = Route(position: route.position, turn: route.turn, forwards: false)
         }
-        let choosesKey = choosesIdempotencyKeys && start >= keylessUntil && request.isRoutedByClient
+        let choosesKey = choosesIdempotencyKeys && request.isRoutedByClient && request.idempotencyKey == nil
         var call = RequestCall(
-            request, spareKey: choosesKey ? Self.randomIdempotencyKey() : nil, endpointCount: endpoints.count,
+            request, spareKey: choosesKey ? slot.nextKey() : nil, endpointCount: endpoints.count,
             first: route.position, during: start...max(start, deadline), isStrict: isStrict,
             silence: isStrict ? firstAttempt(within: deadline - start) : maxAttempt, maxAttempt: maxAttempt)
         let tokenDeadline = isStrict ? deadline : max(deadline, start + maxAttempt)
@@ -110,6 +110,7 @@ struct RequestRouter: Sendable {
                         rejected: rejected, until: tokenDeadline, on: dialer.group.any())
                     if isReplaced { continue }
                 }
+                if response.status == 410, choosesKey { slot = IdempotencySlot() }
                 if response.status >= 500, isStrict { moveOn() }
             }
             if let response = try call.accept(outcome, from: "\(endpoint)", isCutShort: call.isOver) { return response }
@@ -142,12 +143,6 @@ struct RequestRouter: Sendable {
         return step
     }
 
-    /// 128 random bits, so that no two clients choose the same.
-    private static func randomIdempotencyKey() -> String {
-        let halves = (0..<2).map { _ in UInt64.random(in: 0 ... .max) }
-        return halves.map { String($0, radix: 36) }.joined()
-    }
-
     private var endpoint: APITarget { endpoints[route.position] }
 
     /// - Parameter reason: why the last attempt failed.
@@ -169,7 +164,7 @@ struct RequestRouter: Sendable {
         }
         let outcome = try await follow(from: endpoint, &call)
         guard case .misdirected = outcome, !call.isOver else { return outcome }
-        guard call.request.isRoutedByClient, !route.forwards, call.fallsBackToForwarding else { return outcome }
+        guard call.request.isRoutedByClient, !route.forwards else { return outcome }
         route.forwards = true
         if call.isStrict { route.forwardsUntil = .now + Self.fallbackTime }
         return try await follow(from: endpoint, &call)
@@ -181,10 +176,9 @@ struct RequestRouter: Sendable {
         var target = first
         let canForward = call.request.isRoutedByClient && !route.forwards
         for _ in 0...Self.maxRedirects {
-            let transmission: RequestCall.Transmission
             let response: APIResponse
             switch try await exchange(with: target, &call) {
-            case .success(let exchanged): (transmission, response) = exchanged
+            case .success(let exchanged): response = exchanged
             case .failure(let error): return target == first ? .failed("\(error)") : .misdirected("\(error)")
             }
             guard let next = response.redirection else {
@@ -192,9 +186,7 @@ struct RequestRouter: Sendable {
                     return .misdirected("\(target) cannot redirect to the leader")
                 }
                 if target != first, call.request.isWrite { route.shortcut = target }
-                guard call.dropKey(after: response) else { return call.outcome(of: transmission, response) }
-                keylessUntil = .now + Self.fallbackTime
-                return .busy(response)
+                return call.outcome(of: response)
             }
             guard call.followsRedirects else { return .misdirected("\(target) redirects to \(next), which has failed") }
             guard next.isSecure == target.isSecure else {
@@ -215,22 +207,22 @@ struct RequestRouter: Sendable {
     /// - Returns: a failure if the request can safely be retried.
     private mutating func exchange(
         with target: APITarget, _ call: inout RequestCall
-    ) async throws(VikError) -> Result<(RequestCall.Transmission, APIResponse), ConnectionError> {
+    ) async throws(VikError) -> Result<APIResponse, ConnectionError> {
         let connection: NodeConnection
         do throws(ConnectionError) {
             connection = try await connect(to: target, probes: call.request.isWrite, call)
         } catch {
             return .failure(error)
         }
-        let transmission = call.transmission(forwarded: route.forwards)
         let sent = Instant.now
+        let transmission = try call.transmission(forwarded: route.forwards, at: sent)
         do throws(ConnectionError) {
             let response = try await connection.exchange(transmission.request, call.limit(transmission.silence))
             lastResponse = .now
             if !response.endsConnection { self.connection = connection }
-            return .success((transmission, response))
+            return .success(response)
         } catch {
-            if !transmission.canRetry { moveOn() }
+            if !call.canRetry { moveOn() }
             try call.noteLoss(of: transmission, after: .now - sent, "\(error)")
             return .failure(error)
         }

@@ -9,6 +9,8 @@ package struct NodeOptions: Sendable {
     package var raft = RaftOptions()
     /// `-hold-level`: caps the cluster's level, so that its nodes can be downgraded to the previous release.
     package var heldLevel = Level.newest
+    /// `-max-idempotency-keys`, for reports. The limit that counts is in each entry.
+    package var maxIdempotencyKeys = UInt64(IdempotencyKey.Memory().maxKeys)
     /// How long a write or a read may wait before it is answered with an unknown outcome or a rejection.
     package var requestWait: NodeDuration = .seconds(5)
     /// The maximum number of waiting writes, and of waiting reads. More are rejected as overloaded.

@@ -35,6 +35,7 @@ extension NodeShell {
     func publishSizes() {
         let engine = lanes.engine.statistics
         let logBytes = lanes.log.bytesOnDisk
+        events.remembersKeys(engine)
         let members = memberStatuses
         let trouble = trouble
         let isOnRecord: Bool = isOnRecord
@@ -62,12 +63,14 @@ extension NodeShell {
             status.commitStall = commitStall
             status.electionStall = electionStall
             status.trouble = trouble
+            status.idempotencyWarnings = events.idempotency.warnings
             status.isOnRecord = isOnRecord
             status.isHalted = condition.isHalted
             status.endsWatches = endsWatches
             status.failure = failure.map { "\($0)" }
         }
         status.metrics.note(engine)
+        status.metrics.maxIdempotencyKeys = options.maxIdempotencyKeys
         applier.note(cacheMisses: engine.blockCache.misses, &core, now: now)
         status.metrics.pinnedStates = reads.pinnedViews
         status.metrics.waitingWrites = admission.count + writes.count

@@ -52,6 +52,9 @@ package struct NodeMetrics: Sendable, Equatable {
     /// Idempotency keys that the cluster remembers, and the age of the oldest one.
     package var idempotencyKeys: UInt64 = 0
     package var idempotencyKeyAge: ClusterDuration = .zero
+    package var idempotencySlots: UInt64 = 0
+    /// `-max-idempotency-keys`, which limits the keys and, separately, the slots.
+    package var maxIdempotencyKeys: UInt64 = 0
     /// Waiting requests.
     package var waitingWrites = 0
     package var waitingReads = 0

@@ -204,6 +204,8 @@ package struct NodeStatus: Sendable, Equatable {
     package var peers: [PeerStatus]?
     /// What will stop the node from serving unless somebody acts, such as a certificate that expires soon.
     package var warnings: [String] = []
+    /// Whether the cluster will soon forget idempotency keys or slots early, or already does.
+    package var idempotencyWarnings: [String] = []
     /// As of the last second.
     package var checks = CheckStatus()
     /// Lets clients without a token know whether they may read the cluster's status; nil for a standalone node.

@@ -31,6 +31,8 @@ package enum Level: UInt16, Comparable, CaseIterable, CustomStringConvertible, S
     case backupReports = 12
     /// Every put changes a key's ``KeyMetadata/etcdVersion``, and a put cannot keep the expiry of a missing key.
     case safeDefaults = 13
+    /// Idempotency keys that name a slot share its one record, and no token loses a key of its share to another.
+    case slots = 14
 
     /// The lowest level at which entries are written. The levels below it are still read and applied.
     package static let oldest: Level = .backupReports

@@ -3,6 +3,7 @@ import NIOCore
 /// A transaction that does what a ``Command`` does, if its conditions hold. The values go from the command straight
 /// into the payload.
 struct CommandTransaction {
+    /// Its ``Transaction/outline``, given that no condition compares a value.
     let withoutValues: Transaction
     private let command: ByteBuffer
     private let lifetime: Lifetime

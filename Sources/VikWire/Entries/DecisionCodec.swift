@@ -18,20 +18,31 @@ extension Decision {
     private static let numbersFlag: UInt8 = 0x10
     private static let outcomeMask: UInt8 = 0x0F
 
-    package func write(into buffer: inout ByteBuffer) {
+    package var encodedBytes: Int {
+        let optionalFields: Int = (lease == 0 ? 0 : 8) + (firstRun == 0 ? 0 : 8)
+        let numberBytes: Int = numbers.isEmpty ? 0 : 2 + 8 * numbers.count
+        return deletions.reduce(11 + optionalFields + numberBytes) { $0 + 4 + ($1.next?.count ?? 0) }
+    }
+
+    package func write(into buffer: inout ByteBuffer) { buffer.writeFields(count: encodedBytes, write(to:)) }
+
+    package func write(to fields: inout FieldWriter) {
         let flags =
             (lease == 0 ? 0 : Self.leaseFlag) | (firstRun == 0 ? 0 : Self.repetitionFlag)
             | (isExactReplay ? Self.exactFlag : 0) | (numbers.isEmpty ? 0 : Self.numbersFlag)
-        buffer.writeMultipleIntegers(outcome.rawValue | flags, found.rawValue, UInt16(deletions.count))
-        if lease != 0 { buffer.writeInteger(lease) }
-        if firstRun != 0 { buffer.writeInteger(firstRun) }
+        fields.write(outcome.rawValue | flags)
+        fields.write(found.rawValue)
+        fields.write(UInt16(deletions.count))
+        if lease != 0 { fields.write(lease.rawValue) }
+        if firstRun != 0 { fields.write(firstRun.rawValue) }
         for deletion in deletions {
-            buffer.writeMultipleIntegers(UInt16(deletion.count), UInt16(deletion.next?.count ?? 0))
-            buffer.writeBytes(deletion.next ?? [])
+            fields.write(UInt16(deletion.count))
+            fields.write(UInt16(deletion.next?.count ?? 0))
+            fields.write(deletion.next ?? [])
         }
         guard !numbers.isEmpty else { return }
-        buffer.writeInteger(UInt16(numbers.count))
-        for number in numbers { buffer.writeInteger(number) }
+        fields.write(UInt16(numbers.count))
+        for number in numbers { fields.write(UInt64(bitPattern: number)) }
     }
 
     package init(from body: inout ByteBuffer) throws(WireError) {

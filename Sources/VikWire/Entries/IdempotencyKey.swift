@@ -78,17 +78,23 @@ package struct IdempotencyKey: Equatable, Sendable {
     }
 
     package func write(into payload: inout ByteBuffer) {
-        payload.writeMultipleIntegers(
-            fingerprint == nil ? Self.layout : Self.fingerprintLayout, since.rawValue,
-            UInt32(memory.maxAge.milliseconds), memory.maxKeys, UInt32(memory.minAge.milliseconds), checksum,
-            UInt8(bytes.count))
-        payload.writeBytes(bytes)
-        if let fingerprint {
-            payload.writeBytes(fingerprint.digest)
-            payload.writeInteger(UInt16(fingerprint.continuation.count))
-            payload.writeBytes(fingerprint.continuation)
+        payload.writeFields(count: encodedBytes) { fields in
+            fields.write(hasFingerprint ? Self.fingerprintLayout : Self.layout)
+            fields.write(since.rawValue)
+            fields.write(UInt32(memory.maxAge.milliseconds))
+            fields.write(memory.maxKeys)
+            fields.write(UInt32(memory.minAge.milliseconds))
+            fields.write(checksum)
+            fields.write(UInt8(bytes.count))
+            fields.write(bytes)
+            guard let fingerprint else { return }
+            fields.write(fingerprint.digest)
+            fields.write(UInt16(fingerprint.continuation.count))
+            fields.write(fingerprint.continuation)
         }
     }
+
+    var hasFingerprint: Bool { if case .some = fingerprint { true } else { false } }
 
     static func hasFingerprint(_ payload: ByteBuffer) -> Bool {
         payload.getInteger(at: payload.readerIndex) == fingerprintLayout
@@ -96,7 +102,7 @@ package struct IdempotencyKey: Equatable, Sendable {
 
     /// Removes and returns the key at the front of a transaction's payload, if there is one.
     package static func remove(from payload: inout ByteBuffer) throws(WireError) -> IdempotencyKey? {
-        let hasFingerprint = hasFingerprint(payload)
+        let hasFingerprint = Self.hasFingerprint(payload)
         guard hasFingerprint || payload.getInteger(at: payload.readerIndex) == layout else { return nil }
         guard
             let _: UInt8 = payload.readInteger(), let since: LogIndex = payload.readInteger(),

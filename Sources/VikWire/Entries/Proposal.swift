@@ -84,8 +84,9 @@ package struct Proposal: Equatable, Sendable {
     /// Records what precedes the transaction or lease command in the payload.
     mutating func notePrefixes(_ principal: Principal?, _ key: IdempotencyKey?) {
         hasPrincipal = principal != nil
-        hasIdempotencyKey = key != nil
-        if let key { payloadLevel = max(payloadLevel, key.fingerprint == nil ? .idempotencyKeys : .cleanup) }
+        guard let key else { return }
+        hasIdempotencyKey = true
+        payloadLevel = max(payloadLevel, key.hasFingerprint ? .cleanup : .idempotencyKeys)
     }
 
     /// The memory that the proposal holds until its client gets a response.

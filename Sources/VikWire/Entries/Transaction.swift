@@ -158,12 +158,17 @@ package struct Decision: Equatable, Sendable {
         case versionDiffers = 13
         /// Nothing changed, because a lease belongs to another token.
         case leaseForbidden = 14
+        /// Nothing changed, because another write has taken the slot of the idempotency key. This one may have run
+        /// before that.
+        case keySuperseded = 15
 
         /// Whether neither branch took effect.
         package var isRejection: Bool { self != .then && self != .otherwise }
 
         /// Whether the idempotency key kept the write from being evaluated, so that no result was stored.
-        package var rejectsKey: Bool { self == .keyReused || self == .keyForgotten || self == .tooManyKeys }
+        package var rejectsKey: Bool {
+            self == .keyReused || self == .keyForgotten || self == .tooManyKeys || self == .keySuperseded
+        }
     }
 
     package var outcome: Outcome
@@ -208,6 +213,7 @@ package struct Decision: Equatable, Sendable {
 
     /// The decision without the deleted keys, as it is sent to other nodes.
     package var withoutKeys: Decision {
+        guard !deletions.isEmpty else { return self }
         var decision = self
         decision.deletions = deletions.map { Deletion(count: $0.count, next: $0.next) }
         return decision

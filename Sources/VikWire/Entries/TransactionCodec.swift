@@ -60,7 +60,12 @@ extension Transaction {
             case .lifetimes: Self.layoutWithLifetimes
             default: isBlind ? Self.blindLayout : Self.layout
             }
-        buffer.writeMultipleIntegers(layout, UInt16(conditions.count), UInt16(then.count), UInt16(otherwise.count))
+        buffer.writeFields(count: Self.headerBytes) { fields in
+            fields.write(layout)
+            fields.write(UInt16(conditions.count))
+            fields.write(UInt16(then.count))
+            fields.write(UInt16(otherwise.count))
+        }
         for condition in conditions { condition.write(into: &buffer) }
     }
 
@@ -80,7 +85,10 @@ extension Transaction {
     }
 
     var bodyBytes: Int {
-        [then, otherwise].joined().reduce(headBytes) { $0 + Command.operationHeaderBytes + $1.dataBytes }
+        func add(_ bytes: Int, _ operation: Operation) -> Int {
+            bytes + Command.operationHeaderBytes + operation.dataBytes
+        }
+        return otherwise.reduce(then.reduce(headBytes, add), add)
     }
 
     var headBytes: Int { conditions.reduce(Self.headerBytes) { $0 + Self.conditionHeaderBytes + $1.dataBytes } }
@@ -163,7 +171,7 @@ extension Transaction {
         body.otherwiseOffset = body.rest.readerIndex
         otherwise = try Self.operations(otherwiseCount, from: &body)
         guard body.rest.readableBytes == 0 else { throw .invalid("bytes after the last operation") }
-        guard idempotencyKey == nil || max(then.deletedRanges, otherwise.deletedRanges) <= Self.maxRememberedRanges
+        guard max(then.deletedRanges, otherwise.deletedRanges) <= Self.maxRememberedRanges || idempotencyKey == nil
         else { throw .invalid("a transaction with an idempotency key deletes too many ranges") }
         guard max(then.touches, otherwise.touches) <= Self.maxTouches else {
             throw .invalid("a transaction touches too many keys")
@@ -206,10 +214,13 @@ extension Transaction.Condition {
             case .value(let comparison, _): (Transaction.valueTest, comparison)
             case .counter(let comparison, _): (Transaction.counterTest, comparison)
             }
-        buffer.writeMultipleIntegers(
-            kind | (end == nil ? 0 : Transaction.rangeFlag), comparison.rawValue, UInt16(key.count),
-            UInt32(test.operandBytes))
-        buffer.writeBytes(key)
+        buffer.writeFields(count: Transaction.conditionHeaderBytes + key.count) { fields in
+            fields.write(kind | (end == nil ? 0 : Transaction.rangeFlag))
+            fields.write(comparison.rawValue)
+            fields.write(UInt16(key.count))
+            fields.write(UInt32(test.operandBytes))
+            fields.write(key)
+        }
         if let end { buffer.writeRangeEnd(end) }
         switch test {
         case .number(_, _, let operands): for operand in operands { buffer.writeInteger(operand) }

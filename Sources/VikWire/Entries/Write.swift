@@ -72,7 +72,7 @@ package struct Write: Sendable {
             // With a key alone, it must do exactly what the command does.
             let transaction = CommandTransaction(command, if: conditions, lifetime, isBlind: isPlain)
             let outline: Transaction = transaction.withoutValues
-            proposal = Proposal(.transaction, ByteBuffer(), .transaction(outline.outline), outline.level)
+            proposal = Proposal(.transaction, ByteBuffer(), .transaction(outline), outline.level)
             try encode(&proposal, bytes: transaction.encodedBytes, sha256, transaction.write)
         case .transaction(let transaction, let reads):
             proposal = Proposal(.transaction, ByteBuffer(), .transaction(transaction.outline), transaction.level)
@@ -97,15 +97,16 @@ package struct Write: Sendable {
     ) throws(Excess) {
         let room: Int = WireLimits.maxEntryPayloadBytes - bytes
         guard room >= 0 else { throw .body }
+        let hasKey: Bool = idempotencyKey != nil
         var key: IdempotencyKey? = try idempotencyKey.map { key throws(Excess) in try key.fitted(into: room) }
-        let principal: Principal? = proposal.outline.dependsOnPrincipal(hasIdempotencyKey: key != nil) ? principal : nil
+        let principal: Principal? = proposal.outline.dependsOnPrincipal(hasIdempotencyKey: hasKey) ? principal : nil
         let prefixBytes: Int = (principal == nil ? 0 : Principal.encodedBytes) + (key?.encodedBytes ?? 0)
         guard prefixBytes <= room else { throw .principal }
 
         var payload: ByteBuffer = ByteBufferAllocator().buffer(capacity: prefixBytes + bytes)
         payload.moveWriterIndex(to: prefixBytes)
         writeBody(&payload)
-        if key != nil {
+        if hasKey {
             // No lease command is also a valid transaction, so their digests differ too.
             let request: ByteBuffer =
                 idempotencyKey?.whole?.encoded() ?? payload.getSlice(at: prefixBytes, length: bytes)!

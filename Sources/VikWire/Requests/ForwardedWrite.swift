@@ -45,7 +45,7 @@ package struct ForwardedWrite: Equatable, Sendable {
         }
         // Validate the payload before it reaches a log, as for the entries of an append.
         var proposal = try Proposal(decoding: payload, as: kind)
-        guard proposal.outline != .upkeep else { throw .invalid("only a leader writes time labels") }
+        if case .upkeep = proposal.outline { throw .invalid("only a leader writes time labels") }
         if length > 0 {
             guard case .transaction(let outline) = proposal.outline else {
                 throw .invalid("only a transaction may have reads")

@@ -34,7 +34,11 @@ package struct Principal: Equatable, Sendable {
 
     package func write(into payload: inout ByteBuffer) {
         let flags = (isEnforced ? Self.enforcedFlag : 0) | (isAdmin ? Self.adminFlag : 0)
-        payload.writeMultipleIntegers(Self.layout, flags, token.rawValue)
+        payload.writeFields(count: Self.encodedBytes) { fields in
+            fields.write(Self.layout)
+            fields.write(flags)
+            fields.write(token.rawValue)
+        }
     }
 
     /// Removes and returns the principal at the front of a payload, if there is one.

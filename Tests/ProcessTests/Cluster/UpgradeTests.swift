@@ -18,9 +18,12 @@ extension ProcessTests {
             }
         }
 
-        private static func putWithIdempotencyKey(at node: NodeProcess) throws -> HTTPAnswer {
-            try settled {
-                try node.client().request("PUT", "/raw/once", body: "", headers: ["Idempotency-Key: upgrade"])
+        private static func putWithIdempotencyKeys(at node: NodeProcess) throws -> [HTTPAnswer] {
+            let word = "0123456789abcdef"
+            return try ["upgrade", "slot.\(word)\(word).1.\(word)"].map { key in
+                try settled {
+                    try node.client().request("PUT", "/raw/once", body: "", headers: ["Idempotency-Key: \(key)"])
+                }
             }
         }
 
@@ -45,9 +48,9 @@ extension ProcessTests {
             for node in cluster.nodes { try node.start(earlier) }
             for node in cluster.nodes { try node.waitUntilReady() }
             func isReplayed(at node: NodeProcess) throws -> Bool {
-                try Self.putWithIdempotencyKey(at: node).text.contains(#""replayed":true"#)
+                try Self.putWithIdempotencyKeys(at: node).allSatisfy { $0.text.contains(#""replayed":true"#) }
             }
-            _ = try Self.putWithIdempotencyKey(at: cluster.waitForLeader())
+            _ = try Self.putWithIdempotencyKeys(at: cluster.waitForLeader())
             let load = RecordedLoad(cluster)
             defer { load.cancel() }
             load.start(seed: 1)

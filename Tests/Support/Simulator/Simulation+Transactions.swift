@@ -50,8 +50,9 @@ extension Simulation {
             var since: LogIndex = 0
             // Every log begins with a configuration.
             judging(node) { since = max(1, oracle.committedIndex) }
-            transaction.idempotencyKey = .random(
-                Array("\(requestID)".utf8), for: transaction, since: since, &random)
+            var key = Array("\(requestID)".utf8)
+            if chance(50) { judging(node) { key = ModelSlot.random(on: oracle.model.newest, &random).key } }
+            transaction.idempotencyKey = .random(key, for: transaction, since: since, &random)
             // Only this guarantees that no transaction runs twice.
             transaction.idempotencyKey!.since = since
         }
@@ -165,6 +166,9 @@ extension Simulation {
         case .leaseOver:
             coverage[.leasesMissed] += 1
             return []
+        case .keySuperseded:
+            coverage[.keysSuperseded] += 1
+            return []
         case .keyForgotten, .tooManyKeys: return []
         default: break
         }
@@ -185,7 +189,7 @@ extension Simulation {
     private func mayHaveRun(_ outcome: AnyOutcome?) -> Bool {
         switch outcome {
         case .notApplied: false
-        case .written(_, .decided(let decision, _)): ![.keyForgotten, .tooManyKeys].contains(decision.outcome)
+        case .written(_, .decided(let decision, _)): !decision.outcome.rejectsKey
         default: true
         }
     }
@@ -195,7 +199,7 @@ extension Simulation {
         if decision.firstRun != 0 {
             coverage[.repetitionsAnswered] += 1
         } else {
-            coverage[decision.outcome == .keyForgotten ? .keysForgotten : .repetitionsCarriedOut] += 1
+            coverage[decision.outcome.rejectsKey ? .keysForgotten : .repetitionsCarriedOut] += 1
         }
     }
 

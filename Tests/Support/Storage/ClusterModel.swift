@@ -21,28 +21,11 @@ package struct ClusterModel {
     /// What watchers see of the last transaction.
     package private(set) var changes: [Change] = []
     package private(set) var leases: [LeaseID: Lease] = [:]
-    /// The runs of idempotent transactions that the cluster remembers, oldest first.
-    package private(set) var runs: [Run] = []
-    /// Runs up to this index have been forgotten.
-    private var forgotten: LogIndex = 0
-    /// The same for the runs of each token that has any.
-    private var forgottenByOwner: [TokenID: LogIndex] = [:]
+    package private(set) var keys = RunList()
+    package private(set) var slots = RunList()
     package private(set) var access = TokenModel()
     /// The principal of the entry being applied.
     private var principal: Principal?
-
-    package struct Run: Equatable {
-        let key: [UInt8]
-        let owner: TokenID?
-        let index: LogIndex
-        let time: ClusterTime
-        let end: ClusterTime
-        let checksum: UInt64
-        let digest: [UInt8]?
-        /// Nil for a lease command, or if the run comes from the cluster's initial data.
-        let transaction: Transaction?
-        let decision: Decision
-    }
 
     /// How long each term's leader has served.
     private(set) var served: [Term: ClusterDuration] = [:]
@@ -58,6 +41,8 @@ package struct ClusterModel {
         let reader = engine.snapshotReader()
         var records = SnapshotRecords(of: reader.index)
         var firstRuns: [TokenID?: [[UInt8]: IdempotencyRecord]] = [:]
+        var listedSlots: [(index: LogIndex, item: RememberedKey)] = []
+        var slotRecords: [[UInt8]: SlotRecord] = [:]
         while let chunk = try reader.next(targetBytes: 1 << 20) {
             let outcome: Result<Void, SnapshotError> = chunk.withUnsafeReadableBytes { bytes in
                 Result { () throws(SnapshotError) in
@@ -81,24 +66,32 @@ package struct ClusterModel {
                         case .firstRun(let key): firstRuns[nil, default: [:]][key] = IdempotencyRecord(value)!
                         case .ownedFirstRun(let owner, let key):
                             firstRuns[owner, default: [:]][key] = IdempotencyRecord(value)!
-                        case .idempotencyShare(let owner): forgottenByOwner[owner] = IdempotencyShare(value)!.forgotten
+                        case .idempotencyShare(let owner):
+                            keys.forgottenByOwner[owner] = IdempotencyShare(value)!.forgotten
+                        case .slotShare(let owner): slots.forgottenByOwner[owner] = IdempotencyShare(value)!.forgotten
+                        case .slot(let id): slotRecords[id] = SlotRecord(Array(value))!
+                        case .listedSlot(let index): listedSlots.append((index, RememberedKey(value)!))
+                        case .slotMemory:
+                            self.records -= 1
+                            slots.load(IdempotencyMemory(value)!)
                         case .token(let name): access.tokens[name] = TokenModel.Holder(Token(name: name, value)!)
                         case .tokenPolicy: access.mode = TokenPolicy(value)!.mode
                         case .idempotencyKey(let index):
                             let known = RememberedKey(value)!
                             let run = firstRuns[known.owner]![known.key]!
-                            runs.append(
-                                Run(
-                                    key: known.key, owner: known.owner, index: index, time: known.time, end: known.end,
-                                    checksum: run.checksum, digest: run.digest,
-                                    transaction: nil, decision: run.decision))
-                        case .idempotencyMemory: forgotten = IdempotencyMemory(value)!.forgotten
+                            keys.runs.append(RememberedRun(known.key, known, listedAt: index, run))
+                        case .idempotencyMemory: keys.load(IdempotencyMemory(value)!)
                         default: break
                         }
                     }
                 }
             }
             try outcome.get()
+        }
+        for (index, item) in listedSlots {
+            let record = slotRecords[item.key]!
+            let key = ModelSlot(id: item.key, number: record.number, tail: record.tail).key
+            slots.runs.append(RememberedRun(key, item, listedAt: index, record.run!))
         }
     }
 
@@ -160,53 +153,42 @@ package struct ClusterModel {
         return lease.owner.map { $0 != principal.token } ?? evenIfOwnerless
     }
 
-    private mutating func forget(_ old: [Run]) {
-        runs.removeAll { run in old.contains { $0.index == run.index } }
-        for run in old {
-            guard let owner = run.owner else { continue }
-            forgottenByOwner[owner] = runs.contains { $0.owner == owner } ? run.index : nil
-        }
-    }
-
     /// Runs a write with an idempotency key.
     private mutating func once(
         _ key: IdempotencyKey, _ transaction: Transaction? = nil, at index: LogIndex,
         _ write: (inout ClusterModel) -> Decision
     ) -> Decision {
-        let same = runs.filter { $0.key == key.bytes }
+        let same = keys.runs.filter { $0.key == key.bytes }
         if let first = same.first(where: { $0.owner == principal?.token }) ?? same.first(where: { $0.owner == nil }) {
-            var decision = first.decision
-            decision.firstRun = first.index
-            if let digest = first.digest, let other = key.fingerprint?.digest {
-                decision.isExactReplay = true
-                return digest == other ? decision : Decision(.keyReused)
-            }
-            return first.checksum == key.checksum ? decision : Decision(.keyReused)
+            return first.replay(for: key)
         }
-        let forgottenOwn = principal.flatMap { forgottenByOwner[$0.token] } ?? 0
-        guard key.since == 0 || key.since >= max(forgotten, forgottenOwn) else { return Decision(.keyForgotten) }
+        let hasSlots = (configuration?.level ?? .newest) >= .slots
+        let slot = hasSlots ? ModelSlot(key.bytes) : nil
+        let last = slot.flatMap { slot in slots.runs.first { ModelSlot($0.key)!.id == slot.id } }
+        if let last, let slot, ModelSlot(last.key)!.number >= slot.number {
+            return last.key == key.bytes ? last.replay(for: key) : Decision(.keySuperseded)
+        }
+        let list: WritableKeyPath<ClusterModel, RunList> = slot == nil ? \.keys : \.slots
+        guard !self[keyPath: list].mayHaveForgotten(since: key.since, by: principal?.token) else {
+            return Decision(.keyForgotten)
+        }
         let owner = principal?.isEnforced == true ? principal?.token : nil
-        let own = owner == nil ? runs : runs.filter { $0.owner == owner }
-        let share = owner == nil ? 0 : max(1, Int(key.memory.maxKeys) / max(1, access.tokens.count))
-        if runs.count >= key.memory.maxKeys, own.count >= share {
-            let isOld = { [time] (run: Run) in run.time + key.memory.minAge < time }
-            let isLargest = owner != nil && own.count > key.memory.maxKeys / 2
-            if let owner, case let old = own.prefix(2).prefix(while: isOld), let last = old.last {
-                forget(Array(old))
-                forgottenByOwner[owner] = last.index
-            } else {
-                let old = runs.prefix(2).prefix { isOld($0) && (!isLargest || $0.owner == nil) }
-                guard let last = old.last else { return Decision(.tooManyKeys) }
-                forget(Array(old))
-                forgotten = last.index
-            }
-        }
+        let rules = RunList.Rules(key.memory, tokens: access.tokens.count, time: time, sparesShares: hasSlots)
+        guard last != nil || self[keyPath: list].makeRoom(for: owner, rules) else { return Decision(.tooManyKeys) }
         let decision = write(&self)
-        runs.append(
-            Run(
-                key: key.bytes, owner: owner, index: index, time: time, end: time + key.memory.maxAge,
-                checksum: key.checksum, digest: key.fingerprint?.digest, transaction: transaction,
-                decision: decision.withoutKeys))
+        let start = slot == nil ? time : time + key.memory.minAge / 4
+        var run = RememberedRun(
+            key: key.bytes, owner: owner, listedAt: index, time: start, end: start + key.memory.maxAge, index: index,
+            checksum: key.checksum, digest: key.fingerprint?.digest, transaction: transaction,
+            decision: decision.withoutKeys)
+        if let last, last.time >= time, last.owner == owner, key.since == 0 {
+            run.listedAt = last.listedAt
+            run.time = last.time
+            run.end = last.end
+        }
+        self[keyPath: list].runs.removeAll { $0 == last }
+        self[keyPath: list].runs.append(run)
+        self[keyPath: list].runs.sort { $0.listedAt < $1.listedAt }
         return decision
     }
 
@@ -316,9 +298,8 @@ package struct ClusterModel {
             case .lease(let id) where leases[id]?.listed == deadline.time:
                 if leases[id]!.deadline >= time { leases[id]!.listed = leases[id]!.deadline } else { leased += end(id) }
             case .idempotencyKeys:
-                let old = runs.prefix(1_000).prefix { $0.end < time }
-                forgotten = old.last?.index ?? forgotten
-                forget(Array(old))
+                keys.expire(at: time)
+                slots.expire(at: time)
             case .key, .lease: break
             }
         }

@@ -20,7 +20,9 @@ extension ClockEntry {
         for id in model.leases.keys.sorted() where Int.random(in: 0..<4, using: &random) > 0 {
             due.append(Deadline(model.leases[id]!.listed, .lease(id)))
         }
-        if let oldest = model.runs.first { due.insert(Deadline(oldest.end, .idempotencyKeys), at: 0) }
+        if let end = [model.keys, model.slots].compactMap({ $0.runs.first?.end }).min() {
+            due.insert(Deadline(end, .idempotencyKeys), at: 0)
+        }
         return ClockEntry(
             served: model.served[term, default: .zero] + .random(in: .zero ... .milliseconds(1_500), using: &random),
             due: Array(due.prefix(20)))
@@ -145,14 +147,14 @@ extension Transaction {
         }
         // Half of the transactions with an idempotency key retry an earlier one.
         var key = Array("key \(Int.random(in: 0..<20, using: &random))".utf8)
-        if Bool.random(using: &random), let run = model.runs.randomElement(using: &random),
-            let first = run.transaction
-        {
+        if Bool.random(using: &random) { key = ModelSlot.random(on: model, &random).key }
+        let runs = model.keys.runs + model.slots.runs
+        if Bool.random(using: &random), let run = runs.randomElement(using: &random), let first = run.transaction {
             transaction = first
             key = run.key
         }
         transaction.idempotencyKey = .random(
-            key, for: transaction, since: model.runs.randomElement(using: &random)?.index ?? 0, &random)
+            key, for: transaction, since: runs.randomElement(using: &random)?.index ?? 0, &random)
         return transaction
     }
 }
@@ -164,6 +166,16 @@ extension Transaction.Operation {
         case .increment, .touch: .delete(key: key)
         case .delete, .deleteRange: self
         }
+    }
+}
+
+extension ModelSlot {
+    /// One of a few slots, mostly with its next number. Other numbers are those of clones and delayed attempts.
+    package static func random(on model: ClusterModel, _ random: inout SplitMix64) -> ModelSlot {
+        let first = ModelSlot(.random(in: 0..<10, using: &random), number: 1)
+        let last = model.slots.runs.map { ModelSlot($0.key)! }.first { $0.id == first.id }?.number ?? 1
+        let number = [last + 1, last + 1, last + 1, last + 7, last, last / 2].randomElement(using: &random)!
+        return ModelSlot(id: first.id, number: number, tail: random.next())
     }
 }
 

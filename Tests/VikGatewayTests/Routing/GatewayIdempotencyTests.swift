@@ -92,6 +92,15 @@ import VikWire
         }
     }
 
+    @Test func aWriteWithoutRoomForItsKeyIsInvitedToRetry() async throws {
+        try await Self.run { gateway, client in
+            gateway.service.dictated = .written(version: 3, result: .decided(Decision(.tooManyKeys), []))
+            let answer = try #require(client.request("PUT", "/raw/a", "b", headers: ["Idempotency-Key: b"]))
+            #expect(answer.status == 429 && answer.outcome == "not_applied", "\(answer.text)")
+            #expect(answer.headers["retry-after"] != nil)
+        }
+    }
+
     @Test func failedPreconditionIsReplayedAndKeyReuseIsRejected() async throws {
         try await Self.run { _, client in
             let headers = ["If-None-Match: *", "Idempotency-Key: a"]
@@ -146,6 +155,19 @@ import VikWire
             let answer = try #require(client.response())
             #expect(answer.status == 503, "\(answer.text)")
             #expect(answer.outcome == "unknown", "\(answer.text)")
+        }
+    }
+
+    @Test func anEarlierWriteOfASlotGets410WithAnUnknownOutcome() async throws {
+        try await Self.run { _, client in
+            let word = "0123456789abcdef"
+            let answers = try [2, 1].map { number in
+                let header = "Idempotency-Key: slot.\(word)\(word).\(number).\(word)"
+                return try #require(client.request("PUT", "/kv/YQ==", Self.body, headers: [header]))
+            }
+            #expect(answers.map(\.status) == [200, 410])
+            #expect(answers[1].json["code"] as? String == "idempotency_key_superseded")
+            #expect(answers[1].outcome == "unknown")
         }
     }
 }

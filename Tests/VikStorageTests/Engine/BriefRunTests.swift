@@ -37,7 +37,8 @@ import VikWire
         Proposal(Transaction(then: [.touch(key: [2], ttl: .seconds(5), version: nil)])),
         Proposal(Transaction(then: (10..<27).map { .delete(key: [$0]) })),
         Proposal(Transaction(conditions: (10..<27).map { .init(key: [$0], .number(.version, .equal, [0])) }, then: [])),
-        Proposal(ClockEntry(served: .seconds(9), due: [Deadline(1, .key([2]))])), Proposal(TokenCommand.setMode(.observe)),
+        Proposal(ClockEntry(served: .seconds(9), due: [Deadline(1, .key([2]))])),
+        Proposal(TokenCommand.setMode(.observe)),
     ])
     func anEntryThatMayTakeLongIsLeftToTheLane(long: Proposal) throws {
         let run = entries(Self.increment, long, Self.increment)

@@ -193,7 +193,7 @@ struct EngineForgedFilesTests {
     }
 
     /// Tables of the previous format version, and of a future one.
-    @Test(arguments: [UInt32(1), 15])
+    @Test(arguments: [UInt32(1), 16])
     func anotherVersionOfTablesIsRejected(_ version: UInt32) throws {
         let fileSystem = MemoryFileSystem()
         var log = TestLog()
@@ -204,7 +204,7 @@ struct EngineForgedFilesTests {
         table.sealFooter()
         try table.write(to: fileSystem)
         let expected = StorageError.incompatible(
-            path: table.path, reason: "table version \(version), this build knows 14")
+            path: table.path, reason: "table version \(version), this build knows 15")
         #expect(throws: expected) { _ = try open(fileSystem) }
     }
 

@@ -42,6 +42,13 @@ import VikWire
         #expect(try TableBytes.version(after: [put, put, conditional.encoded()], at: level) == version)
     }
 
+    @Test(arguments: [(Level.safeDefaults, 13), (.slots, 15)] as [(Level, UInt32)])
+    func slotsChangeTheTableFormatOnlyAtTheirLevel(level: Level, version: UInt32) throws {
+        let delete = Transaction(then: [.delete(key: Self.key)]).encoded()
+        let key = IdempotencyKey(ModelSlot(1, number: 1).text, fingerprinting: delete)
+        #expect(try TableBytes.version(after: [key.marking(delete)], at: level) == version)
+    }
+
     /// If a transaction's conditions held, its log entry fully describes its effects, unless it deleted keys in a
     /// range, or its puts depend on the keys' earlier state.
     @Test(arguments: [

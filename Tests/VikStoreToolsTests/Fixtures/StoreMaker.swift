@@ -304,6 +304,7 @@ final class StoreMaker {
         case 0 where index % 20 == 0: Proposal(counting(index))
         case 1 where index % 30 == 11: owned(once(command(index), index))
         case 1: once(command(index), index)
+        case 5 where index % 20 == 15: inSlot(command(index), index)
         case 3 where index % 20 == 13: Proposal(tokenCommand(index))
         case 4 where index == 24: Proposal(LeaseCommand.grantChosen(etcdID: .max, ttl: .seconds(600)))
         case 4 where index % 20 == 4: Proposal(LeaseCommand.random(on: model, &random))
@@ -345,6 +346,15 @@ final class StoreMaker {
         // Some are written as before an upgrade.
         if index % 20 == 1 { key.fingerprint = nil }
         return Proposal(.transaction, key.marking(transaction))
+    }
+
+    /// One slot belongs to a token, and the other to nobody.
+    private static func inSlot(_ command: ByteBuffer, _ index: LogIndex) -> Proposal {
+        let transaction = Transaction.encoded(command)
+        let slot = ModelSlot(index % 40, number: index.rawValue, tail: ~index.rawValue)
+        let proposal = Proposal(
+            .transaction, IdempotencyKey(slot.text, fingerprinting: transaction).marking(transaction))
+        return index % 40 == 15 ? owned(proposal) : proposal
     }
 
     private static func once(_ command: LeaseCommand, _ index: LogIndex) -> Proposal {

@@ -151,7 +151,16 @@ enum GoldenSamples {
             ("configuration-fifteen", .configuration(fifteen)),
         ] + messages + ofVersion2 + questions + ofVersion3 + ofVersion4 + ofVersion5 + ofVersion6 + ofVersion7
         + health + ofVersion8 + ofVersion9 + ofVersion10 + ofVersion11 + ofVersion12 + checks + members
-        + ofVersion13
+        + ofVersion13 + ofVersion14
+
+    private static let ofVersion14: [(name: String, value: GoldenValue)] = [
+        ("configuration-level-14", .configuration(configuration.raising(to: .slots))),
+        (
+            "forwarded-reply-key-superseded",
+            .message(
+                .forwardedReply(ForwardedReply(id: transfer, outcome: .decided(1_003, Decision(.keySuperseded), []))))
+        ),
+    ]
 
     private static let ofVersion13: [(name: String, value: GoldenValue)] = {
         let key = Array("key1".utf8)

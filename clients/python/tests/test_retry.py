@@ -1,6 +1,8 @@
 """The rules of `Call`, on a clock that the tests move."""
 
 import json
+import os
+import re
 import zlib
 
 import pytest
@@ -99,13 +101,47 @@ def test_any_other_redirect_makes_the_follower_forward(location):
     assert attempt.target.endswith("?forward=true")
 
 
-def test_a_write_that_had_to_drop_its_idempotency_key_is_not_repeated():
+def test_a_write_keeps_its_idempotency_key_when_the_cluster_has_no_room_for_it():
     call = start(WRITE)
-    call.begin(0)
+    key = call.begin(0).headers["Idempotency-Key"]
     call.accept(rejection(429, "too_many_idempotency_keys", outcome="not_applied"), 0)
-    assert "Idempotency-Key" not in call.begin(0).headers
+    assert call.begin(0).headers["Idempotency-Key"] == key
+
+
+def write_in_slot(response=None):
+    """Returns the id, number and tail of its key."""
+    call = start(WRITE)
+    key = call.begin(0).headers["Idempotency-Key"]
+    if response:
+        with pytest.raises(vikdb.Error) as caught:
+            call.accept(response, 0)
+        assert caught.value.outcome == "unknown"
+    call.end()
+    return re.fullmatch(r"slot\.([0-9a-f]{32})\.(\d+)\.([0-9a-f]{16})", key).groups()
+
+
+def test_writes_share_a_slot_until_another_process_has_used_it():
+    first = write_in_slot()
+    second = write_in_slot(rejection(410, "idempotency_key_superseded", outcome="unknown"))
+    assert (second[0], int(second[1])) == (first[0], int(first[1]) + 1)
+    assert second[2] != first[2]
+    assert write_in_slot()[0] != first[0]
+
+
+def test_a_forked_child_has_slots_of_its_own(monkeypatch):
+    parent = write_in_slot()
+    monkeypatch.setattr(os, "getpid", lambda: -1)
+    assert write_in_slot()[0] != parent[0]
+
+
+def test_a_write_is_not_sent_again_once_the_cluster_may_forget_it():
+    call = start(WRITE, timeout=600)
+    call.begin(10)
+    call.fail("reset", 10, was_sent=True)
+    call.begin(500)
+    call.fail("refused", 500, was_sent=False)
     with pytest.raises(vikdb.Unavailable) as caught:
-        call.fail("reset", 0, was_sent=True)
+        call.begin(560)
     assert caught.value.outcome == "unknown"
 
 

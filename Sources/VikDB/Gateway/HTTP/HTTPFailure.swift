@@ -192,6 +192,7 @@ package enum FailureCode: String, CaseIterable, Sendable {
     case expectationFailed = "expectation_failed"
     case idempotencyKeyReused = "idempotency_key_reused"
     case idempotencyKeyForgotten = "idempotency_key_forgotten"
+    case idempotencyKeySuperseded = "idempotency_key_superseded"
     case tooManyIdempotencyKeys = "too_many_idempotency_keys"
     case overloaded = "overloaded"
     case headTooLarge = "head_too_large"
@@ -217,7 +218,7 @@ package enum FailureCode: String, CaseIterable, Sendable {
         case .methodNotAllowed: .methodNotAllowed
         case .bodyTooSlow: .requestTimeout
         case .conflict: .conflict
-        case .gone, .idempotencyKeyForgotten: .gone
+        case .gone, .idempotencyKeyForgotten, .idempotencyKeySuperseded: .gone
         case .preconditionFailed: .preconditionFailed
         case .tooLarge: .contentTooLarge
         case .unsupportedMediaType: .unsupportedMediaType

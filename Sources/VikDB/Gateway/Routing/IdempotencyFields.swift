@@ -21,7 +21,7 @@ struct IdempotencyFields: Equatable {
                 "header \"Idempotency-Key\" has \(bytes.count) characters, expected 1 to \(IdempotencyKey.maxBytes)"
             return
         }
-        let new = bytes.indices.map { bytes[$0] }
+        let new: [UInt8] = bytes.withUnsafeBufferPointer(Array.init)
         guard new.allSatisfy({ 0x20...0x7E ~= $0 }) else {
             malformation = "header \"Idempotency-Key\" has characters other than printable ASCII"
             return

@@ -149,12 +149,18 @@ extension HTTPFailure {
                 "the cluster no longer remembers all keys since the version in \"Idempotency-Since\", so the request "
                     + "may already have been applied; this attempt changed nothing",
                 outcome: .unknown)
-        case .tooManyKeys:
+        case .keySuperseded:
             HTTPFailure(
+                .idempotencyKeySuperseded,
+                "another write has used the slot in \"Idempotency-Key\", as after a process was forked or cloned, so "
+                    + "the request may already have been applied; this attempt changed nothing; use a new slot",
+                outcome: .unknown)
+        case .tooManyKeys:
+            HTTPFailure.tryAgain(
                 .tooManyIdempotencyKeys,
-                "the cluster has reached its limit of idempotency keys (-max-idempotency-keys), and all of them are "
-                    + "less than 10 minutes old",
-                outcome: .notApplied)
+                "the cluster has reached its limit of idempotency keys (-max-idempotency-keys), and those that it "
+                    + "could forget are less than 10 minutes old"
+            ).markedAsNotApplied()
         }
     }
 

@@ -23,6 +23,7 @@ final class NodeEvents {
     private var notedFile: String?
     private var isPostponementNoted = false
     private var areNewAddressesNoted = false
+    private(set) var idempotency = IdempotencyUsage()
 
     init(_ logger: Logger, members: MemberDirectory, options: NodeOptions) {
         self.logger = logger
@@ -33,6 +34,10 @@ final class NodeEvents {
 
     func failed(_ error: StorageError) {
         logger.critical("the node stops: \(error)")
+    }
+
+    func remembersKeys(_ engine: EngineStatistics) {
+        for warning in idempotency.update(engine, limit: options.maxIdempotencyKeys) { logger.warning("\(warning)") }
     }
 
     // MARK: Members

@@ -17,5 +17,6 @@ extension NodeMetrics {
         work = engine.counters
         idempotencyKeys = engine.idempotencyKeys
         idempotencyKeyAge = engine.idempotencyKeyAge
+        idempotencySlots = engine.idempotencySlots
     }
 }

@@ -35,7 +35,9 @@ extension Engine {
     }
 
     @inline(__always)
-    private func writeCommand(_ entry: Entry, _ effort: Effort, _ writer: inout Writer) throws(StorageError) -> CommandResult {
+    private func writeCommand(_ entry: Entry, _ effort: Effort, _ writer: inout Writer) throws(StorageError)
+        -> CommandResult
+    {
         let command = PlainCommand(entry)
         try makeRoom(payloadBytes: command.payloadBytes, operations: command.operations, effort, &writer)
         let count = try stateMachine.decode(entry) { () throws(WireError) in

@@ -301,7 +301,7 @@ package final class Engine: Sendable {
             },
             blockCache: storage.blockCache.usage, openTables: storage.tableCache.usage, counters: counters,
             isSweeping: maintenance.isSweeping || isSweepRequested, idempotencyKeys: idempotencyKeys.count,
-            idempotencyKeyAge: idempotencyKeys.age,
+            idempotencyKeyAge: idempotencyKeys.age, idempotencySlots: stateMachine.slotCount,
             historyTables: state.version.history.count, historyBytes: state.version.metadata.historyBytes)
     }
 }

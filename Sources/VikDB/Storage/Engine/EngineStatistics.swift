@@ -24,6 +24,7 @@ package struct EngineStatistics: Equatable, Sendable {
     /// The number of idempotency keys that the cluster remembers, and the age of the oldest.
     package var idempotencyKeys: UInt64
     package var idempotencyKeyAge: ClusterDuration
+    package var idempotencySlots: UInt64
     package var historyTables: Int
     package var historyBytes: UInt64
 

@@ -28,6 +28,13 @@ package enum ClusterRecord: Equatable {
     case ownedIdempotencyKey(TokenID, LogIndex)
     /// An ``IdempotencyShare``.
     case idempotencyShare(TokenID)
+    /// The ``SlotRecord`` of the slot with this id.
+    case slot([UInt8])
+    /// The list of slots has the same four kinds of record as that of keys.
+    case listedSlot(LogIndex)
+    case slotMemory
+    case ownedSlot(TokenID, LogIndex)
+    case slotShare(TokenID)
     /// The ``/VikWire/Token`` with this name.
     case token(String)
     /// A ``/VikWire/TokenPolicy``.
@@ -50,6 +57,7 @@ package enum ClusterRecord: Equatable {
         /// The first letter of the key "configuration".
         case configuration = 0x63
         case deadline = 0x64
+        case listedSlot = 0x65
         case firstRun = 0x66
         case ownedFirstRun = 0x67
         case historyCutoffs = 0x68
@@ -58,8 +66,11 @@ package enum ClusterRecord: Equatable {
         case leasedKey = 0x6b
         case lease = 0x6c
         case idempotencyMemory = 0x6d
+        case slot = 0x6e
         case leaseOffset = 0x6f
         case tokenPolicy = 0x70
+        case ownedSlot = 0x71
+        case slotShare = 0x72
         case idempotencyShare = 0x73
         case clock = 0x74
         case token = 0x75
@@ -67,6 +78,8 @@ package enum ClusterRecord: Equatable {
         case labelRange = 0x77
         case timeLabel = 0x78
         case labelRuns = 0x79
+        /// New tags sort after the configuration, from whose level an older build learns why it does not know them.
+        case slotMemory = 0x7a
     }
 
     private static let configurationKey = Array("configuration".utf8)
@@ -89,6 +102,15 @@ package enum ClusterRecord: Equatable {
         case .ownedIdempotencyKey(let token, let index):
             Self.key(.ownedIdempotencyKey, token) + [UInt8](bigEndian: index.rawValue)
         case .idempotencyShare(let token): Self.key(.idempotencyShare, token)
+        case .slot(let id):
+            [UInt8](fieldBytes: 1 + id.count) { fields in
+                fields.write(Tag.slot.rawValue)
+                fields.write(id)
+            }
+        case .listedSlot(let index): Self.key(.listedSlot, index)
+        case .slotMemory: [Tag.slotMemory.rawValue]
+        case .ownedSlot(let token, let index): Self.key(.ownedSlot, token) + [UInt8](bigEndian: index.rawValue)
+        case .slotShare(let token): Self.key(.slotShare, token)
         case .token(let name): [Tag.token.rawValue] + name.utf8
         case .tokenPolicy: [Tag.tokenPolicy.rawValue]
         case .deletedToken(let token): Self.key(.deletedToken, token)
@@ -130,6 +152,12 @@ package enum ClusterRecord: Equatable {
         case .ownedIdempotencyKey where key.count == 17 && isIndex(at: 9):
             self = .ownedIdempotencyKey(TokenID(rawValue: number(at: 1)), LogIndex(rawValue: number(at: 9)))
         case .idempotencyShare where key.count == 9: self = .idempotencyShare(TokenID(rawValue: number(at: 1)))
+        case .slot where key.count == 1 + SlotKey.idBytes: self = .slot([UInt8](bytes(from: 1)))
+        case .listedSlot where key.count == 9 && isIndex(at: 1): self = .listedSlot(LogIndex(rawValue: number(at: 1)))
+        case .slotMemory where key.count == 1: self = .slotMemory
+        case .ownedSlot where key.count == 17 && isIndex(at: 9):
+            self = .ownedSlot(TokenID(rawValue: number(at: 1)), LogIndex(rawValue: number(at: 9)))
+        case .slotShare where key.count == 9: self = .slotShare(TokenID(rawValue: number(at: 1)))
         case .token where Token.isValid(name: bytes(from: 1)):
             self = .token(String(decoding: bytes(from: 1), as: UTF8.self))
         case .tokenPolicy where key.count == 1: self = .tokenPolicy
@@ -152,14 +180,16 @@ package enum ClusterRecord: Equatable {
     func mayHold(_ value: UnsafeRawBufferPointer) -> Bool {
         switch self {
         case .configuration: true
-        case .deadline, .leasedKey, .ownedIdempotencyKey: value.isEmpty
+        case .deadline, .leasedKey, .ownedIdempotencyKey, .ownedSlot: value.isEmpty
         case .lease: LeaseRecord(value) != nil
         case .leaseOffset: LeaseRecord.offset(value) != nil
         case .clock: ClusterClock(value) != nil
         case .firstRun, .ownedFirstRun: IdempotencyRecord(value) != nil
         case .idempotencyKey: RememberedKey(value) != nil
-        case .idempotencyMemory: IdempotencyMemory(value) != nil
-        case .idempotencyShare: IdempotencyShare(value) != nil
+        case .slot: SlotRecord([UInt8](value))?.run != nil
+        case .listedSlot: RememberedKey(value)?.key.count == SlotKey.idBytes
+        case .idempotencyMemory, .slotMemory: IdempotencyMemory(value) != nil
+        case .idempotencyShare, .slotShare: IdempotencyShare(value) != nil
         case .token(let name): Token(name: name, value) != nil
         case .tokenPolicy: TokenPolicy(value) != nil
         case .deletedToken: Token.isValid(name: value)
@@ -179,8 +209,18 @@ package enum ClusterRecord: Equatable {
         case .leasedKey(let lease, let key): (key, .withLease(lease.rawValue))
         case .configuration, .lease, .leaseOffset, .clock, .firstRun, .idempotencyKey, .idempotencyMemory,
             .ownedFirstRun, .ownedIdempotencyKey, .idempotencyShare, .token, .tokenPolicy, .deletedToken,
-            .historyCutoffs, .timeLabel, .labelRange, .labelRuns, .archivedIndex:
+            .historyCutoffs, .timeLabel, .labelRange, .labelRuns, .archivedIndex, .slot, .listedSlot, .slotMemory,
+            .ownedSlot, .slotShare:
             nil
+        }
+    }
+
+    /// Whether only a cluster at ``/VikWire/Level/slots`` has such a record. It decodes nothing, for the sake of merges.
+    static func needsSlots(key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) -> Bool {
+        switch key.first.flatMap(Tag.init) {
+        case .slot, .listedSlot, .slotMemory, .ownedSlot, .slotShare: true
+        case .idempotencyMemory: value.count > IdempotencyMemory.minBytes
+        default: false
         }
     }
 

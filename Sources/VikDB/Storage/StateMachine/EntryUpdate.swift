@@ -21,14 +21,14 @@ struct EntryUpdate {
     private let author: TokenID?
 
     init(
-        _ evaluation: TransactionEvaluation, result: CommandResult? = nil, effects: TransactionEffects? = nil,
+        _ evaluation: consuming TransactionEvaluation, result: CommandResult? = nil, effects: TransactionEffects? = nil,
         author: TokenID? = nil
     ) {
+        dataBytes = evaluation.writtenBytes
         self.evaluation = evaluation
         self.result = result
         self.effects = effects?.encoded()
         self.author = author
-        dataBytes = evaluation.writtenBytes
     }
 
     /// The number of keys that were looked up. Large results count too, because all of them wait in memory until their

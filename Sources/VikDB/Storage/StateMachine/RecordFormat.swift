@@ -30,6 +30,11 @@ enum RecordFormat {
         stored.first == TransactionEffects.layoutWithEtcdVersions
     }
 
+    /// - Parameter key: an internal key.
+    static func needsSlots(_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) -> Bool {
+        key[0] == KeySpace.system.rawValue && ClusterRecord.needsSlots(key: InternalKey.userKey(key), value)
+    }
+
     /// What a flush or a merge writes in place of this internal key's value on a full disk; nil if it keeps the value.
     static func trimmedValue(ofKey key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) -> [UInt8]? {
         let isLarge = key[0] == KeySpace.effects.rawValue && value.count >= TransactionEffects.largeBytes

@@ -56,6 +56,8 @@ extension StateMachine {
     var endedKeyCount: UInt64 { endedKeys.load(ordering: .relaxed) }
     var staleRecordCount: UInt64 { staleRecords.load(ordering: .relaxed) }
 
+    var slotCount: UInt64 { published.withLock(\.slots) }
+
     /// How many the cluster remembers, and the age of the oldest.
     var idempotencyKeys: (count: UInt64, age: ClusterDuration) {
         published.withLock { records in

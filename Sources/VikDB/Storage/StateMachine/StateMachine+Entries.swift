@@ -51,8 +51,13 @@ extension StateMachine {
             update = try recordArchiveReport(command, in: view, &state)
         }
         state.firstNewDeadline = min(state.firstNewDeadline, update.evaluation.firstDeadline)
-        if let memory = update.evaluation.memory {
+        state.earlierKeysBefore = update.evaluation.earlierKeysBefore
+        if let memory = update.evaluation.keyMemory {
             state.memory = memory
+            state.hasNews = true
+        }
+        if let memory = update.evaluation.slotMemory {
+            state.slots = memory.count
             state.hasNews = true
         }
         return update
@@ -63,9 +68,11 @@ extension StateMachine {
         throws(StorageError) -> TransactionEvaluation
     {
         let time = try clock(in: view, &state).time
+        if state.level == nil { state.earlierKeysBefore = try view.storedConfiguration()?.version ?? 0 }
         let level = if let known = state.level { known } else { try level(in: view) }
         state.level = level
         var evaluation = TransactionEvaluation(view.state, at: view.index + 1, level, time: time)
+        evaluation.earlierKeysBefore = state.earlierKeysBefore
         evaluation.isBrief = view.state.access == .withoutWaiting
         if principal != nil {
             evaluation.principal = principal

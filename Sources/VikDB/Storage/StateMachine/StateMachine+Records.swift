@@ -24,7 +24,8 @@ extension StateMachine {
     /// depends on it.
     func loadRecordsForMetrics(from view: EngineView, _ state: inout ApplyState) {
         state.clock = try? view.clock()
-        state.memory = (try? view.idempotencyMemory()) ?? IdempotencyMemory()
+        state.memory = (try? view.memory(of: .keys)) ?? IdempotencyMemory()
+        state.slots = (try? view.memory(of: .slots))?.count ?? 0
         state.hasNews = true
         publishRecords(&state)
     }

@@ -9,6 +9,9 @@ package final class StateMachine: Sendable {
     struct ApplyState {
         /// The level of the newest configuration applied; nil until a transaction needs it.
         var level: Level?
+        /// The index of that configuration. Keys from earlier entries may have the form of a slot, and yet be stored as
+        /// ordinary ones. It becomes 0 once none of them is left, which only saves a lookup.
+        var earlierKeysBefore: LogIndex = 0
         /// As of the last entry applied; nil until first needed.
         var clock: ClusterClock?
         /// The earliest deadline added by the entry being applied.
@@ -20,13 +23,15 @@ package final class StateMachine: Sendable {
         var staleRecords: UInt64 = 0
         /// As of the last entry applied.
         var memory = IdempotencyMemory()
-        /// Whether `memory` or `clock` has changed since it was last published.
+        var slots: UInt64 = 0
+        /// Whether `memory`, `slots` or `clock` has changed since it was last published.
         var hasNews = false
     }
 
     struct PublishedRecords {
         /// The cluster's idempotency keys and clock, for metrics.
         var memory = IdempotencyMemory()
+        var slots: UInt64 = 0
         var time = ClusterTime.start
         var archive: ArchiveRecord?
     }
@@ -52,6 +57,7 @@ package final class StateMachine: Sendable {
         state.hasNews = false
         published.withLock {
             $0.memory = state.memory
+            $0.slots = state.slots
             $0.time = state.clock?.time ?? .start
         }
     }

@@ -128,9 +128,14 @@ extension FileDump {
         case .firstRun, .ownedFirstRun: IdempotencyRecord(value).map { "put entry \($0.index)" }
         case .idempotencyKey:
             RememberedKey(value).map { "put \(quoted($0.key)), at \($0.time) ms" + Self.text(ofOwner: $0.owner) }
-        case .idempotencyMemory:
+        case .slot:
+            SlotRecord([UInt8](value)).flatMap { slot in slot.run.map { "put number \(slot.number), entry \($0.index)" }
+            }
+        case .listedSlot:
+            RememberedKey(value).map { "put \(Hex.encode($0.key)), at \($0.time) ms" + Self.text(ofOwner: $0.owner) }
+        case .idempotencyMemory, .slotMemory:
             IdempotencyMemory(value).map { "put \($0.count) keys, none up to entry \($0.forgotten)" }
-        case .idempotencyShare:
+        case .idempotencyShare, .slotShare:
             IdempotencyShare(value).map { "put \($0.count) keys, none up to entry \($0.forgotten)" }
         case .token(let name):
             Token(name: name, value).map {
@@ -148,7 +153,7 @@ extension FileDump {
                 "put " + starts.map { "from label \($0.number) (\($0.kind))" }.joined(separator: ", ")
             }
         case .archivedIndex: ArchiveRecord(value).map { "put entry \($0.index)" + ($0.backup?.dumpSuffix ?? "") }
-        case .configuration, .leasedKey, .deadline, .ownedIdempotencyKey, .deletedToken, nil: nil
+        case .configuration, .leasedKey, .deadline, .ownedIdempotencyKey, .ownedSlot, .deletedToken, nil: nil
         }
     }
 

@@ -115,6 +115,7 @@ extension SimulationProfile {
         http.gateway.limits.maxEtcdTransactionOperations = 1_000
         http.gateway.limits.maxRangeBytes = 64 << 10
         http.gateway.limits.idempotencyMemory.maxAge = .seconds(15)
+        http.gateway.limits.idempotencyMemory.minAge = .seconds(4)
         http.gateway.forwardsWrites = chance(30)
         http.gateway.commitTimeout = .milliseconds(3_400)
         http.gateway.answerTimeout = .seconds(5)

@@ -19,6 +19,8 @@ final class HTTPWorkload {
     private var isHostile = true
     /// The highest index that any client has seen acknowledged.
     var acknowledged: LogIndex = 0
+    /// That of the writer which has used one last, for others to be its clone.
+    var lastSlot: HTTPWriter.Slot?
     /// The keep-alive connection to each process, by its number.
     private var idle: [Int: SimulatedConnection] = [:]
     private var callCount = 0

@@ -1,5 +1,6 @@
 import NIOCore
 import VikPlatform
+import VikStorageTestSupport
 import VikTestSupport
 import VikWire
 
@@ -15,11 +16,17 @@ final class HTTPWriter {
         var isAcknowledged = false
         /// Whether any attempt ended with something other than `not_applied`.
         var mayHaveApplied = false
+        var hasLateAttempt = false
 
         init(_ request: HTTPCall, tag: String?) {
             self.request = request
             self.tag = tag
         }
+    }
+
+    struct Slot {
+        let id: UInt64
+        var number: UInt64 = 0
     }
 
     static let keys = (0..<24).map { "w/\($0 % 3)/\($0)" }
@@ -29,6 +36,7 @@ final class HTTPWriter {
     private let number: Int
     private unowned let workload: HTTPWorkload
     private var writes: [Write] = []
+    private var slot: Slot?
 
     init(number: Int, _ workload: HTTPWorkload) {
         self.number = number
@@ -45,10 +53,30 @@ final class HTTPWriter {
             writes.append(write)
             guard !workload.chance(4) else { return reuseKey(tag) }
             if workload.chance(50) {
-                write.request = write.request.withKey(tag)
+                write.request = write.request.withKey(workload.chance(40) ? tag : nextSlotKey())
                 write.isIdempotent = true
             }
             attempt(write, since: simulation.now)
+            if write.isIdempotent, workload.chance(15) { sendLate(write) }
+        }
+    }
+
+    /// Now and then this process becomes a clone of another, with the same slot and number.
+    private func nextSlotKey() -> String {
+        var next = (workload.chance(5) ? workload.lastSlot : slot) ?? Slot(id: simulation.random.next())
+        next.number += 1
+        slot = next
+        workload.lastSlot = next
+        return ModelSlot(next.id, number: next.number, tail: simulation.random.next()).text
+    }
+
+    /// Delivers an attempt as a frozen node or a proxy would, when the client has gone on to other writes.
+    private func sendLate(_ write: Write) {
+        workload.after(100_000...2_000_000) { [self] in
+            write.hasLateAttempt = true
+            workload.call(write.request, at: workload.anyNode()) { [self] response in
+                if response?.status == 410 { simulation.coverage[.lateAttempts] += 1 }
+            }
         }
     }
 
@@ -91,7 +119,9 @@ final class HTTPWriter {
         workload.call(write.request, at: workload.anyNode()) { [self] response in
             let isDecided = response?.status == 200 || response?.status == 412
             if response?.string("outcome") != "not_applied" { write.mayHaveApplied = true }
-            let mayRetry = write.isIdempotent && simulation.now < since + Self.retryTime
+            let isSuperseded = response?.string("code") == "idempotency_key_superseded"
+            if isSuperseded { slot = nil }
+            let mayRetry = write.isIdempotent && !isSuperseded && simulation.now < since + Self.retryTime
             guard isDecided, let response else {
                 guard mayRetry, write.mayHaveApplied else { return next() }
                 return workload.after(1_000...100_000) { [self] in attempt(write, since: since) }
@@ -188,7 +218,7 @@ final class HTTPWriter {
         }
         for write in writes {
             guard let tag = write.tag, case let count = counts[tag] ?? 0 else { continue }
-            if count > (write.mayHaveApplied ? 1 : 0) || write.isAcknowledged && count == 0 {
+            if count > (write.mayHaveApplied || write.hasLateAttempt ? 1 : 0) || write.isAcknowledged && count == 0 {
                 simulation.fail("\(write.request.brief) took effect \(count) times, contrary to its responses")
             }
         }

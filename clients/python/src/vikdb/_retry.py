@@ -1,7 +1,6 @@
 """Decides where each attempt at a request goes, how long it may take, and when to give up. It has no I/O or clock."""
 
 import random
-import secrets
 from dataclasses import dataclass
 
 from ._arguments import with_parameter
@@ -9,6 +8,7 @@ from ._endpoint import Endpoint
 from ._errors import Error, Gone, Unavailable
 from ._messages import Request, Response
 from ._route import Route
+from ._slots import give_back, take_slot
 
 MAX_SILENCE = 3.0
 # However short the timeout, a node is not given up for another sooner than this.
@@ -20,6 +20,8 @@ FORWARDING_TIME = 60.0
 # How often to connect again at once, to reach another node behind a load balancer. If that picks at random, it misses
 # one of three nodes twice in a million searches, and one of five once in a thousand.
 MAX_REDIALS = 32
+# The cluster remembers an idempotency key for ten minutes at least, which leaves the last attempt one to arrive.
+MAX_RETRY_TIME = 540.0
 
 
 class Backoff:
@@ -50,6 +52,7 @@ class Call:
 
     Report the end of each attempt to `accept`, `fail`, `postpone` or `abandon`, then wait for `pause`. The first two
     raise the request's error when there is no point in another attempt, and `begin` does when there is no time for one.
+    Call `end` once, whatever the outcome.
     """
 
     def __init__(self, request: Request, route: Route, now: float, timeout: float, max_silence: float) -> None:
@@ -59,7 +62,8 @@ class Call:
         self._position = route.position
         self._turn = route.turn if request.turn is None else request.turn
         self.silence = min(max_silence, max(timeout / 4, MIN_SILENCE))
-        self._idempotency_key = request.idempotency_key or (secrets.token_hex(16) if request.writes_keys else None)
+        self._slot = take_slot() if request.writes_keys and not request.idempotency_key else None
+        self._idempotency_key = self._slot.next_key() if self._slot else request.idempotency_key
         self._began = now
         self._backoff = Backoff()
         self._failures = 0
@@ -70,12 +74,16 @@ class Call:
         self._hopeless: set[int] = set()
         self._is_forwarded = False
         self._may_be_applied = False
+        # When the first attempt began that may have been applied.
+        self._open_since = now
         self._reason = "timed out before the request was sent"
         # A node's own explanation is more useful than the news that another node is down.
         self._rejection: Error | None = None
 
     def begin(self, now: float) -> Attempt:
-        if now >= self.deadline:
+        if not self._may_be_applied:
+            self._open_since = now
+        if now >= self.deadline or self._request.writes_keys and now - self._open_since >= MAX_RETRY_TIME:
             raise self._final_error()
         self._began = now
         target = self._request.target
@@ -87,8 +95,6 @@ class Call:
             target = with_parameter(target, "forward=true" if self._is_forwarded else "forward=false")
             if self._idempotency_key:
                 headers["Idempotency-Key"] = self._idempotency_key
-        if not self._can_repeat:
-            silence = self.deadline - now
         return Attempt(self._endpoint, target, headers, silence, self._turn, needs_new_connection=self._redials > 0)
 
     def accept(self, response: Response, now: float) -> bool:
@@ -104,14 +110,14 @@ class Call:
             self._rejection = error
             if not (self._request.searches_balancer and self._redial()):
                 self._move_on(is_hopeless=True)
-        elif response.invites_retry and (self._can_repeat or not is_open):
+        elif response.invites_retry:
             self._may_be_applied |= is_open
-            if response.code == "too_many_idempotency_keys" and not self._may_be_applied:
-                self._idempotency_key = self._request.idempotency_key
             if not isinstance(self._rejection, Gone):
                 self._rejection = error
             self._move_on()
         else:
+            if response.code == "idempotency_key_superseded":
+                self._slot = None
             if response.status >= 500:
                 self._route.move_past(self._position, self._turn)
             if is_open or self._may_be_applied and not response.is_verdict:
@@ -129,8 +135,6 @@ class Call:
         if now - self._began >= self.silence:
             self.silence *= 2
         self._move_on(is_hopeless)
-        if was_sent and not self._can_repeat:
-            raise self._final_error()
 
     def postpone(self, reason: str) -> None:
         """This process could not make the attempt, which says nothing about the node."""
@@ -144,6 +148,10 @@ class Call:
             self._route.move_past(self._position, self._turn)
         return is_suspect
 
+    def end(self) -> None:
+        if self._slot:
+            give_back(self._slot)
+
     def pause(self, now: float) -> float:
         if not self._owes_pause:
             return 0
@@ -153,10 +161,6 @@ class Call:
     @property
     def _endpoint(self) -> Endpoint:
         return self._route.endpoints[self._position]
-
-    @property
-    def _can_repeat(self) -> bool:
-        return not self._request.writes_keys or self._idempotency_key is not None
 
     @property
     def _could_forward(self) -> bool:

@@ -153,6 +153,7 @@ class Router:
 
     async def _send(self, request: Request, began: float) -> Response:
         turnstile = await self.take_place(self._lane) if self._lane else None
+        call = None
         try:
             # The route is read only now, because those ahead may have found a failed node.
             call = Call(request, self.route, began, self.timeout, self.max_silence)
@@ -171,6 +172,8 @@ class Router:
         finally:
             if turnstile:
                 turnstile.leave()
+            if call:
+                call.end()
 
     async def _attempt(self, call: Call, request: Request, token: str | None) -> Response | None:
         """None if there was no response, which has then been reported to the call."""

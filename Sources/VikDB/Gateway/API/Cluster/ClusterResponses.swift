@@ -50,7 +50,7 @@ extension Response {
 
 extension JSONWriter {
     mutating func writeWarnings(of status: NodeStatus) {
-        let warnings = status.checks.warnings + status.warnings
+        let warnings = status.checks.warnings + status.warnings + status.idempotencyWarnings
         if !warnings.isEmpty { field("warnings", strings: warnings) }
     }
 

@@ -147,7 +147,13 @@ package struct MetricsText {
         counter("vikdb_increments_total", "Increments applied for this node's clients.", metrics.increments)
         counter("vikdb_etcd_requests_total", "Requests to the routes of etcd's JSON gateway.", metrics.etcdRequests)
         counter("vikdb_forwarded_writes_total", "Writes forwarded to the leader.", metrics.forwardedWrites)
-        gauge("vikdb_idempotency_keys", "Idempotency keys that the cluster remembers.", metrics.idempotencyKeys)
+        gauge(
+            "vikdb_idempotency_keys", "Idempotency keys that the cluster remembers, apart from slots.",
+            metrics.idempotencyKeys)
+        gauge("vikdb_idempotency_slots", "Slots that the cluster remembers.", metrics.idempotencySlots)
+        gauge(
+            "vikdb_idempotency_limit", "-max-idempotency-keys, which limits keys and slots separately.",
+            metrics.maxIdempotencyKeys)
         gauge(
             "vikdb_idempotency_key_age_seconds",
             "Age of the oldest idempotency key, up to a day. If it falls to 600, new ones get 429.",

@@ -41,8 +41,10 @@ package struct TableFooter: Equatable {
     static let versionWithHistory: UInt32 = 10
     /// What is written, so that a cluster which holds its level can go back to the last release.
     static let releasedVersion: UInt32 = 13
-    /// The newest version, for tables with an explicit etcd version in a value's head or in effects.
-    package static let version: UInt32 = 14
+    /// For tables with an explicit etcd version in a value's head or in effects.
+    static let versionWithEtcdVersions: UInt32 = 14
+    /// The newest version, for tables with the records of slots.
+    package static let version: UInt32 = 15
     private static let checksummedBytes = 48
     package static let magic: UInt64 = 0x5649_4b54_4142_4c45
 

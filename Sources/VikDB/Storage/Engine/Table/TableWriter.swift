@@ -83,7 +83,8 @@ final class TableWriter {
         if isNewKey { hashes.append(Hash64.hash(stem)) }
         data.add(key, value)
         properties.add(key, value)
-        if Self.hasEtcdVersion(key, value) { version = TableFooter.version }
+        if Self.hasEtcdVersion(key, value) { version = max(version, TableFooter.versionWithEtcdVersions) }
+        if RecordFormat.needsSlots(key, value) { version = TableFooter.version }
         if data.bytes >= blockBytes { try finishDataBlock() }
     }
 

@@ -11,8 +11,8 @@ extension EngineView {
 
     package func clusterTime() throws(StorageError) -> ClusterTime { try clock().time }
 
-    func idempotencyMemory() throws(StorageError) -> IdempotencyMemory {
-        guard let stored = try get(.system, ClusterRecord.idempotencyMemory.key) else { return IdempotencyMemory() }
+    func memory(of list: IdempotencyList) throws(StorageError) -> IdempotencyMemory {
+        guard let stored = try get(.system, list.summary.key) else { return IdempotencyMemory() }
         guard let memory = IdempotencyMemory(stored.bytes) else { throw .damagedRecord("the idempotency keys") }
         return memory
     }

@@ -26,12 +26,14 @@ package struct IdempotencyRecord: Equatable {
         return isSame ? replay : Decision(.keyReused)
     }
 
-    var bytes: [UInt8] {
-        var buffer = ByteBuffer()
-        buffer.writeMultipleIntegers(index.rawValue, checksum)
-        decision.write(into: &buffer)
-        buffer.writeBytes(digest ?? [])
-        return Array(buffer.readableBytesView)
+    var bytes: [UInt8] { [UInt8](fieldBytes: encodedBytes, write) }
+    var encodedBytes: Int { 16 + decision.encodedBytes + (digest?.count ?? 0) }
+
+    func write(to fields: inout FieldWriter) {
+        fields.write(index.rawValue)
+        fields.write(checksum)
+        decision.write(to: &fields)
+        fields.write(digest ?? [])
     }
 
     /// Returns nil if `bytes` is not a valid encoding.
@@ -48,11 +50,12 @@ package struct IdempotencyRecord: Equatable {
     }
 }
 
-/// An item in the list of remembered idempotency keys.
+/// An item in an ``IdempotencyList``.
 package struct RememberedKey: Equatable {
-    /// When the key was recorded and when it expires.
+    /// The time from which its age counts, and when it expires.
     package let time: ClusterTime
     package let end: ClusterTime
+    /// An idempotency key, or the id of a slot.
     package let key: [UInt8]
     /// The token that the key belongs to, if any.
     package let owner: TokenID?
@@ -91,7 +94,7 @@ package struct RememberedKey: Equatable {
     }
 }
 
-/// A summary of the remembered keys that belong to one token. It exists only while there are any.
+/// A summary of one token's items in an ``IdempotencyList``.
 package struct IdempotencyShare: Equatable {
     package internal(set) var count: UInt64 = 0
     /// The token's keys of all entries up to this index have been forgotten.
@@ -113,11 +116,16 @@ package struct IdempotencyShare: Equatable {
     }
 }
 
-/// A summary of the idempotency keys that the cluster remembers. The oldest are forgotten first.
+/// A summary of an ``IdempotencyList``.
 package struct IdempotencyMemory: Equatable, Sendable {
+    static let minBytes: Int = 32
+
     package internal(set) var count: UInt64 = 0
     /// The keys of all entries up to this index have been forgotten.
     package internal(set) var forgotten: LogIndex = 0
+    /// The search for keys to evict continues after this entry. It has left those that were within their token's
+    /// share, and evicted the others. 0 until it has left any.
+    package internal(set) var searched: LogIndex = 0
     /// When the oldest key was recorded and when it expires.
     var oldest = ClusterTime.start
     var end = ClusterTime.start
@@ -131,12 +139,13 @@ package struct IdempotencyMemory: Equatable, Sendable {
 
     var bytes: [UInt8] {
         [UInt8](bigEndian: count, forgotten.rawValue, oldest.rawValue, end.rawValue)
+            + (searched == 0 ? [] : [UInt8](bigEndian: searched.rawValue))
     }
 
     /// Returns nil if `bytes` is not a valid encoding.
     package init?(_ bytes: some Collection<UInt8>) {
         var buffer = ByteBuffer(bytes: bytes)
-        guard buffer.readableBytes == 32,
+        guard buffer.readableBytes == Self.minBytes || buffer.readableBytes == Self.minBytes + 8,
             let count: UInt64 = buffer.readInteger(), let forgotten: LogIndex = buffer.readInteger(),
             let oldest: ClusterTime = buffer.readInteger(), let end: ClusterTime = buffer.readInteger(),
             count <= WireLimits.maxIndex.rawValue, forgotten <= WireLimits.maxIndex, oldest <= .latest,
@@ -144,6 +153,8 @@ package struct IdempotencyMemory: Equatable, Sendable {
         else { return nil }
         self.count = count
         self.forgotten = forgotten
+        searched = buffer.readInteger() ?? 0
+        guard searched <= WireLimits.maxIndex else { return nil }
         self.oldest = oldest
         self.end = end
     }

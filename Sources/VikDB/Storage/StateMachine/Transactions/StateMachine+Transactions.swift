@@ -18,6 +18,7 @@ extension StateMachine {
         }
         state.clientWrites += UInt64(evaluation.writes.count)
         let effects = TransactionEffects(decision, puts: evaluation.puts)
-        return EntryUpdate(evaluation, result: .decided(decision, evaluation.results), effects: effects, author: author)
+        let result = CommandResult.decided(decision, evaluation.results)
+        return EntryUpdate(evaluation, result: result, effects: effects, author: author)
     }
 }

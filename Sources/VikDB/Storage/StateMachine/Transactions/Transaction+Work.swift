@@ -5,17 +5,17 @@ extension Transaction {
     /// An upper bound for the keys that it reads, whichever branch is taken.
     package func maxKeysRead(with reads: TransactionReads?) -> Int {
         let level = Level.newest
-        var keys = conditions.reduce(0) { $0 + ($1.end == nil ? 1 : level.maxRangeKeys) }
-        for operation in [then, otherwise].joined() {
+        func add(_ keys: Int, _ operation: Operation) -> Int {
             switch operation {
-            case .put: keys += isBlind ? 0 : 1
-            case .increment, .touch: keys += 1
-            case .delete: break
+            case .put: keys + (isBlind ? 0 : 1)
+            case .increment, .touch: keys + 1
+            case .delete: keys
             case .deleteRange(_, _, let limit):
-                let maxDeleted = limit ?? level.maxDeletedKeys
-                keys += operation.rangeOfManyKeys == nil ? 1 : maxDeleted
+                keys + (operation.rangeOfManyKeys == nil ? 1 : limit ?? level.maxDeletedKeys)
             }
         }
+        var keys = conditions.reduce(0) { $0 + ($1.end == nil ? 1 : level.maxRangeKeys) }
+        keys = otherwise.reduce(then.reduce(keys, add), add)
         guard let reads else { return keys }
         for read in [reads.then, reads.otherwise].joined() { keys += read.end == nil ? 1 : level.maxRangeKeys }
         return keys

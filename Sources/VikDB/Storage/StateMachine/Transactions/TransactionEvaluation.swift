@@ -42,8 +42,11 @@ struct TransactionEvaluation {
     /// Caches the last lookup in the state, with the number of value bytes requested. Most conditional writes look up
     /// the same key twice.
     private var lastFound: (key: [UInt8], value: StoredValue?, bytes: Int)?
-    /// The new state of the idempotency memory, if the entry changed it.
-    var memory: IdempotencyMemory?
+    /// The new summary of each ``IdempotencyList`` that the entry has changed.
+    var keyMemory: IdempotencyMemory?
+    var slotMemory: IdempotencyMemory?
+    /// See ``StateMachine/ApplyState/earlierKeysBefore``.
+    var earlierKeysBefore: LogIndex = 0
     /// Key ranges known to be empty in the state.
     var gaps = KeyGaps()
     /// The work done so far: keys looked up or deleted, plus the cost of finding them.

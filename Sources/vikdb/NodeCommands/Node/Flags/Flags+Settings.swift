@@ -87,6 +87,7 @@ extension Flags {
             settings.gateway.limits.maxEtcdTransactionOperations = count
         }
         settings.gateway.limits.idempotencyMemory.maxKeys = UInt32(limits.maxIdempotencyKeys)
+        settings.node.maxIdempotencyKeys = UInt64(limits.maxIdempotencyKeys)
         settings.gateway.limits.maxBatchBytes = limits.maxBatchBytes
         settings.gateway.limits.maxRangeLimit = limits.maxRangeLimit
     }

@@ -42,8 +42,8 @@ struct LimitFlags: ParsableArguments {
 
     @Option(
         number: "max-idempotency-keys", in: 1...1_000_000_000, valueName: "count",
-        help: "Maximum idempotency keys remembered. Use the same value on all nodes. Beyond it the oldest keys are "
-            + "evicted, unless they are less than 10 minutes old.")
+        help: "Maximum idempotency keys remembered, and as many slots. Use the same value on all nodes. Beyond it the "
+            + "oldest are evicted, unless they are less than 10 minutes old.")
     var maxIdempotencyKeys = Int(GatewayLimits().idempotencyMemory.maxKeys)
 
     @Option(

@@ -18,11 +18,11 @@ extension VikClient {
     }
 
     package init(environment: [String: String], configuration: Configuration = .init()) throws(VikError) {
-        guard environment["VIKDB_ENDPOINTS"] != "" else {
+        let urls: [String] = APITarget.entries(of: environment["VIKDB_ENDPOINTS"] ?? "http://localhost:8080")
+        guard !urls.isEmpty else {
             throw VikError(.invalidConfiguration, "VIKDB_ENDPOINTS is empty: list the nodes' URLs, or unset it")
         }
         let variables = environment.filter { !$0.value.isEmpty }
-        let urls = (variables["VIKDB_ENDPOINTS"] ?? "http://localhost:8080").split(separator: ",").map(String.init)
         var configuration = configuration
         if configuration.token == nil, configuration.tokenProvider == nil { try configuration.readToken(variables) }
         let files = ["CA", "CERT", "KEY"].map { variables["VIKDB_TLS_\($0)_FILE"] }
@@ -46,13 +46,20 @@ extension VikClient.Configuration {
             return
         }
         token = try Self.token(inFile: path)
-        tokenProvider = { try await NIOThreadPool.singleton.runIfActive { try Self.token(inFile: path) } }
+        followsTokenFile = true
+        tokenProvider = {
+            try await NIOThreadPool.singleton.runIfActive {
+                // A pipe can be read only once, and opening it again could block.
+                guard Platform.FileStamp(of: path) != nil else { throw CancellationError() }
+                return try Self.token(inFile: path)
+            }
+        }
     }
 
     /// Errors do not quote the path, which may be a token that was given by mistake.
     private static func token(inFile path: String) throws(VikError) -> String {
-        guard Platform.FileStamp(of: path) != nil, let contents = FileManager.default.contents(atPath: path) else {
-            let cause = Platform.readError(ofFile: path) ?? "not a regular file"
+        guard let contents = Platform.contents(ofFile: path, atMost: 64 << 10) else {
+            let cause = Platform.readError(ofFile: path) ?? "it is a directory, or too large"
             throw VikError(.invalidConfiguration, "cannot read VIKDB_TOKEN_FILE: \(cause)")
         }
         // A token is ASCII, so this undoes byte order marks and UTF-16.

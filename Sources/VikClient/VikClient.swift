@@ -35,6 +35,8 @@ public struct VikClient: Sendable {
         public var triesEveryEndpoint = false
         package var waitingStyle = WaitingNotice.Style()
         package var resolver: HostResolver?
+        /// Whether ``tokenProvider`` reads a file, and so is also called every few seconds.
+        package var followsTokenFile: Bool = false
 
         public init(tls: TLS? = nil, token: String? = nil, maxConnections: Int = 64, usesIdempotencyKeys: Bool = true) {
             self.tls = tls
@@ -58,6 +60,7 @@ public struct VikClient: Sendable {
     private var lane: RequestLane = .calls
     /// Nil: the client chooses one for each write.
     private(set) var idempotencyKey: String?
+    private var onReplay: (@Sendable () -> Void)?
     package var attemptTimeouts: AttemptTimeouts
 
     /// Creates a client without connecting. If an argument is invalid, every request fails with
@@ -90,8 +93,14 @@ public struct VikClient: Sendable {
 
     /// A client for one put, delete of a key, or transaction, which shares this one's connections. The write takes
     /// effect only once, however often it is repeated with this key, even by another process.
-    public func withIdempotencyKey(_ key: String) -> VikClient {
+    ///
+    /// - Parameters:
+    ///   - key: Any unique text.
+    ///   - onReplay: Called before the write returns, if its result is that of an earlier attempt with the key. Errors
+    ///     have ``VikError/isReplayed`` instead.
+    public func withIdempotencyKey(_ key: String, onReplay: (@Sendable () -> Void)? = nil) -> VikClient {
         var client = self
+        client.onReplay = onReplay
         client.idempotencyKey = key
         return client
     }
@@ -119,12 +128,15 @@ public struct VikClient: Sendable {
         if configuration.tls != nil, let plain = endpoints.first(where: { !$0.isSecure }) {
             throw VikError(.invalidConfiguration, "TLS is configured, but \(plain) would not use it: write https://")
         }
-        if configuration.tls == nil, endpoints.contains(where: \.isSecure) { configuration.tls = try TLS() }
+        guard endpoints.allSatisfy({ $0.isSecure == endpoints[0].isSecure }) else {
+            throw VikError(.invalidConfiguration, "the endpoints mix http and https: use one scheme for all")
+        }
+        if configuration.tls == nil, endpoints[0].isSecure { configuration.tls = try TLS() }
         return RouterPool(endpoints, configuration)
     }
 
     static func checked(token: String) throws(VikError) -> String {
-        let token = trimmed(token)
+        let token = token.trimmed
         guard !token.isEmpty, token.utf8.allSatisfy({ 0x21...0x7E ~= $0 }) else {
             throw VikError(.invalidConfiguration, "the token must be printable ASCII without spaces, and not empty")
         }
@@ -135,22 +147,12 @@ public struct VikClient: Sendable {
         guard !url.contains("@") else {
             throw VikError(.invalidConfiguration, "an endpoint must not contain a user name or password")
         }
-        let text = trimmed(url).lowercased()
         do throws(ConnectionError) {
-            return try APITarget(
-                url: text.dropLast(text.hasSuffix("/") ? 1 : 0), requiresPort: !text.contains("://"),
-                defaultsToHTTPS: usesTLS)
+            return try APITarget(endpoint: url, defaultsToHTTPS: usesTLS)
         } catch {
             let name: String = APITarget.quoted(url).map { " " + $0 } ?? ""
             throw VikError(.invalidConfiguration, "invalid endpoint\(name): \(error)")
         }
-    }
-
-    /// Text read from a file often has a line ending or a byte order mark.
-    private static func trimmed(_ text: String) -> String {
-        var text = text.drop { $0.isWhitespace || $0 == "\u{FEFF}" }
-        while text.last?.isWhitespace == true { text.removeLast() }
-        return String(text)
     }
 
     /// Sends a request over a pooled connection, and returns the response whatever its status.
@@ -166,6 +168,7 @@ public struct VikClient: Sendable {
             let pool = try pool.get()
             let deadline = Instant.now + timeout
             let response = try await pool.send(request, in: lane, until: deadline, attemptTimeouts)
+            if let onReplay, request.idempotencyKey != nil, response.isReplayedSuccess { onReplay() }
             guard response.status == 410, request.readsHistory, await pool.mayBeBalanced(until: deadline) else {
                 return response
             }
@@ -200,7 +203,8 @@ public struct VikClient: Sendable {
             let router = pool.dedicatedRouter()
             do throws(StreamFailure) {
                 return try await pool.dialer.openStream(
-                    path, at: target, route: router.proxyRoute, connectLimit: connectLimit, responseLimit: responseLimit
+                    path, at: target, route: router.proxyRoute, round: router.round, connectLimit: connectLimit,
+                    responseLimit: responseLimit
                 )
             } catch {
                 // The caller has no other endpoint to retry at, but a proxy has other nodes.

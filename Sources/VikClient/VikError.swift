@@ -64,6 +64,8 @@ public struct VikError: Error, Hashable, CustomStringConvertible {
     /// For people; the wording may change.
     public let message: String
     public internal(set) var outcome: Outcome
+    /// Whether this is the result of an earlier attempt with the same idempotency key, and so may be out of date.
+    public private(set) var isReplayed: Bool = false
     /// The version of the key when a precondition failed; nil if it did not exist.
     public private(set) var currentVersion: UInt64?
     private(set) var currentLease: UInt64?
@@ -131,7 +133,7 @@ extension VikError {
     private static let quotedBytes = 200
     private static let transientCodes: Set = [
         "no_leader", "not_ready", "behind", "busy", "timed_out", "overloaded", "node_failed", "too_many_connections",
-        "leader_unreachable", "outcome_unknown",
+        "leader_unreachable", "outcome_unknown", "too_many_idempotency_keys",
     ]
 
     package init(_ response: APIResponse, toWrite isWrite: Bool) {
@@ -144,17 +146,23 @@ extension VikError {
             let text = String(decoding: response.body.readableBytesView.prefix(Self.quotedBytes), as: UTF8.self)
             let isGatewayError = response.status == 502 || response.status == 504
             let detail = isGatewayError ? "a proxy got no response from a node" : text.debugDescription
+            let message: String =
+                response.isCompressed
+                ? "a proxy has compressed the response: turn that off for VikDB"
+                : "not a VikDB response (\(response.status)): \(detail)"
             self.init(
                 response.isTemporaryFailure ? .unavailable : .unexpectedResponse,
-                "not a VikDB response (\(response.status)): \(detail)"
-                    + (outcome == .unknown ? "; the write may have taken effect, or may still do so" : ""),
+                message + (outcome == .unknown ? "; the write may have taken effect, or may still do so" : ""),
                 outcome: outcome)
             origin = .otherServer
             foreignStatus = Int(response.status)
             return
         }
         let code = Self.transientCodes.contains(rejection.code) ? .unavailable : Code(rawValue: rejection.code)
-        self.init(code, rejection.error, outcome: outcome)
+        let replay =
+            rejection.replayed == true ? "; this is a replay of the first attempt with this idempotency key" : ""
+        self.init(code, rejection.error + replay, outcome: outcome)
+        isReplayed = rejection.replayed == true
         currentVersion = rejection.version
         currentLease = rejection.lease
         element = rejection.element

@@ -7,7 +7,7 @@ import VikNetwork
 package struct ConnectionSettings: Sendable {
     package enum TokenSource: Sendable {
         case text(String)
-        /// Read again whenever a node rejects the token.
+        /// Read again every few seconds, and whenever a node rejects the token.
         case file(String)
         /// `VIKDB_TOKEN`, or else the file that `VIKDB_TOKEN_FILE` names, if either is set.
         case environment
@@ -116,6 +116,7 @@ package struct ConnectionSettings: Sendable {
             throw Failure(description: "\(error)")
         }
         guard let file = TokenFile.clientFile(at: path) else { return }
+        configuration.followsTokenFile = true
         configuration.tokenProvider = {
             // A pipe can be read only once, and opening it again could block.
             var status = stat()

@@ -88,11 +88,18 @@ package struct APIResponse: Sendable {
 
     package let status: Int
     let headers: HTTPHeaders
+    /// Whether a proxy has compressed it, although it was asked not to.
+    let isCompressed: Bool
+    /// The one that the request had.
+    var token: String?
     /// Empty if the caller reads the body piece by piece.
     package var body = ByteBuffer()
 
     package init(status: Int, headers: HTTPHeaders, body: ByteBuffer = ByteBuffer()) {
-        self.status = status
+        let coding: String = headers.first(name: "Content-Encoding")?.lowercased() ?? ""
+        isCompressed = !coding.isEmpty && coding != "identity"
+        // No caller must take such a body for a value.
+        self.status = isCompressed && status == 200 ? 500 : status
         self.headers = headers
         self.body = body
     }
@@ -110,6 +117,16 @@ package struct APIResponse: Sendable {
 
     /// Whether the status means that a node or its proxy is overloaded, or cannot serve requests at the moment.
     var isTemporaryFailure: Bool { status == 429 || (502...504).contains(status) }
+
+    var retryAfter: Duration? { headers.first(name: "Retry-After").flatMap { UInt32($0) }.map { .seconds($0) } }
+
+    /// Whether a successful write's result is that of an earlier attempt.
+    var isReplayedSuccess: Bool {
+        struct Body: Decodable {
+            let replayed: Bool?
+        }
+        return status == 200 && body.decoded(as: Body.self)?.replayed == true
+    }
 
     var isDenial: Bool { status == 401 || status == 403 }
 

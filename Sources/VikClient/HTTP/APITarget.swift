@@ -28,7 +28,7 @@ package struct APITarget: Equatable, Sendable, CustomStringConvertible {
             rest = rest[..<colon]
         }
         let isIPv6 = rest.hasPrefix("[") && rest.hasSuffix("]")
-        host = String(isIPv6 ? rest.dropFirst().dropLast() : rest)
+        host = (isIPv6 ? rest.dropFirst().dropLast() : rest).lowercased()
         // The host is copied into a header, so only characters that are valid there may pass.
         let isHost =
             isIPv6
@@ -40,6 +40,19 @@ package struct APITarget: Equatable, Sendable, CustomStringConvertible {
         self.port = port
     }
 
+    /// Parses an endpoint as users write it, for a client or a command.
+    package init(endpoint: String, defaultsToHTTPS: Bool = false) throws(ConnectionError) {
+        let text: String = endpoint.trimmed.lowercased()
+        try self.init(
+            url: text.dropLast(text.hasSuffix("/") ? 1 : 0), requiresPort: !text.contains("://"),
+            defaultsToHTTPS: defaultsToHTTPS)
+    }
+
+    /// The endpoints in a list such as `VIKDB_ENDPOINTS`.
+    package static func entries(of list: String) -> [String] {
+        list.split(separator: ",").map { String($0).trimmed }.filter { !$0.isEmpty }
+    }
+
     /// How an error names a URL that was rejected. Text of any other shape may be a secret in the wrong place.
     package static func quoted(_ url: String) -> String? {
         url.wholeMatch(of: #/[a-z]+://[\w.:/\[\]-]*/#) == nil ? nil : "'\(url)'"
@@ -49,12 +62,24 @@ package struct APITarget: Equatable, Sendable, CustomStringConvertible {
     package var address: String { host.contains(":") ? "[\(host)]:\(port)" : "\(host):\(port)" }
     package var description: String { (isSecure ? "https://" : "http://") + address }
 
+    /// Without the scheme's default port, with which a proxy's rules for the host would not match.
+    var hostField: String { port == (isSecure ? 443 : 80) ? String(address.dropLast(":\(port)".count)) : address }
+
     /// The host in canonical notation; nil if it is a name.
     fileprivate var ipAddress: String? { Platform.address(literal: host)?.ipAddress }
 
     var isLoopback: Bool {
-        guard let ipAddress else { return ["localhost", "localhost."].contains(host.lowercased()) }
+        guard let ipAddress else { return ["localhost", "localhost."].contains(host) }
         return ipAddress == "::1" || ipAddress.trimmingPrefix("::ffff:").hasPrefix("127.")
+    }
+}
+
+extension String {
+    /// Text read from a file often has a line ending or a byte order mark.
+    var trimmed: String {
+        var text = drop { $0.isWhitespace || $0 == "\u{FEFF}" }
+        while text.last?.isWhitespace == true { text.removeLast() }
+        return String(text)
     }
 }
 

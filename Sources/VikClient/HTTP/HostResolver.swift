@@ -74,25 +74,34 @@ package final class HostResolver: Sendable {
     private func finish(_ host: String, _ addresses: [SocketAddress]) {
         let waiters = names.withLock { names in
             // A cluster stays reachable while the name server is down.
-            if !addresses.isEmpty { names[host]?.addresses = addresses }
+            // It may also shuffle the same addresses.
+            if !addresses.isEmpty, Set(addresses) != Set(names[host]?.addresses ?? []) {
+                names[host]?.addresses = addresses
+            }
             return names[host]?.waiters.take()
         }
         for wakeup in (waiters ?? [:]).values { wakeup.signal() }
     }
 }
 
-/// Hands addresses to NIO, which tries both IP versions in parallel.
+/// Hands addresses to NIO, which tries each a quarter of a second after the one before it. Each round of failures
+/// begins with the next address.
 struct ResolvedAddresses: Resolver, Sendable {
     let addresses: [SocketAddress]
+    let round: Int
     let eventLoop: any EventLoop
 
-    func initiateAQuery(host: String, port: Int) -> EventLoopFuture<[SocketAddress]> { query(.inet, port) }
-    func initiateAAAAQuery(host: String, port: Int) -> EventLoopFuture<[SocketAddress]> { query(.inet6, port) }
-    func cancelQueries() {}
-
-    private func query(_ family: NIOBSDSocket.ProtocolFamily, _ port: Int) -> EventLoopFuture<[SocketAddress]> {
-        var matches = addresses.filter { $0.protocol == family }
-        for index in matches.indices { matches[index].port = port }
-        return eventLoop.makeSucceededFuture(matches)
+    /// All of them, because NIO would otherwise always begin with IPv6.
+    func initiateAQuery(host: String, port: Int) -> EventLoopFuture<[SocketAddress]> {
+        let first: Int = round % addresses.count
+        var inTurn = Array(addresses[first...] + addresses[..<first])
+        for index in inTurn.indices { inTurn[index].port = port }
+        return eventLoop.makeSucceededFuture(inTurn)
     }
+
+    func initiateAAAAQuery(host: String, port: Int) -> EventLoopFuture<[SocketAddress]> {
+        eventLoop.makeSucceededFuture([])
+    }
+
+    func cancelQueries() {}
 }

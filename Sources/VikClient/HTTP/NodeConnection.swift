@@ -20,6 +20,8 @@ package struct WaitLimit: Sendable {
     var silence: Duration
     /// When to give up even if it is still sending.
     var deadline: Instant?
+    /// If false, the caller decides what becomes of a connection whose node does not answer.
+    var closesConnection: Bool = true
 
     package init(silence: Duration, deadline: ContinuousClock.Instant? = nil) {
         self.silence = silence
@@ -55,13 +57,15 @@ package final class NodeConnection: Sendable {
     private static let uploadCheckInterval: Duration = .milliseconds(250)
 
     let target: APITarget
-    /// The ``ProxyRoute`` label of all its requests.
-    let route: String?
+    private let label: Mutex<String?>
     private let dialer: Dialer
     private let channel: any Channel
     private let inbox: Inbox
 
-    init(to target: APITarget, route: String?, _ dialer: Dialer, _ limit: WaitLimit) async throws(ConnectionError) {
+    /// - Parameter round: chooses which of the name's addresses is tried first.
+    init(to target: APITarget, route: String?, round: Int, _ dialer: Dialer, _ limit: WaitLimit)
+        async throws(ConnectionError)
+    {
         guard !target.isSecure || dialer.trust != nil else { throw ConnectionError("\(target) needs TLS settings") }
         let inbox = Inbox(on: dialer.group.next())
         let end = limit.end
@@ -72,7 +76,7 @@ package final class NodeConnection: Sendable {
             throw ConnectionError("cannot connect to \(target): \(error)")
         }
         let connecting = ClientBootstrap(group: inbox.wakeup.eventLoop)
-            .resolver(ResolvedAddresses(addresses: addresses, eventLoop: inbox.wakeup.eventLoop))
+            .resolver(ResolvedAddresses(addresses: addresses, round: round, eventLoop: inbox.wakeup.eventLoop))
             .connectTimeout(TimeAmount(limit.silence))
             .channelOption(.autoRead, value: false)
             .connect(host: target.host, port: target.port)
@@ -98,7 +102,7 @@ package final class NodeConnection: Sendable {
             throw ConnectionError("cannot connect to \(target): \(inbox.failure ?? "timed out")")
         }
         self.target = target
-        self.route = route
+        label = Mutex(route)
         self.channel = channel
         self.inbox = inbox
         self.dialer = dialer
@@ -108,11 +112,44 @@ package final class NodeConnection: Sendable {
         close()
     }
 
+    /// The ``ProxyRoute`` label of its requests.
+    var route: String? {
+        get { label.withLock { $0 } }
+        set { label.withLock { $0 = newValue } }
+    }
+
+    /// When its last response ended, or else when it was made.
+    var respondedAt: Instant { inbox.respondedAt }
+
     /// False once the node is known to have closed it.
     var isOpen: Bool { channel.isActive && inbox.failure == nil }
 
     func close() {
         if channel.isActive { channel.closeAtOnce() }
+    }
+
+    /// Whether neither a handshake nor its size would hold the request back.
+    func sendsAtOnce(_ request: APIRequest) -> Bool {
+        inbox.takenResponses > 0 && request.body?.readableBytes ?? 0 < Self.minUploadBytes
+    }
+
+    /// For a request whose caller has stopped waiting.
+    func closeUnlessAnswered(within time: Duration) {
+        let count: Int = inbox.takenResponses
+        channel.eventLoop.scheduleTask(in: TimeAmount(time)) { [weak self] in
+            if let self, inbox.receivedResponses == count { close() }
+        }
+    }
+
+    /// Drops what has arrived of the response to such a request.
+    ///
+    /// - Returns: whether that was all, so that the connection can carry another.
+    func dropLateResponse() -> Bool {
+        while let part = inbox.take() {
+            if case .end = part { return true }
+        }
+        channel.read()
+        return false
     }
 
     /// Sends a request and reads the whole response.
@@ -126,9 +163,11 @@ package final class NodeConnection: Sendable {
     func send(_ request: APIRequest, _ limit: WaitLimit) async throws(ConnectionError) -> APIResponse {
         var head = HTTPRequestHead(
             version: .http1_1, method: HTTPMethod(rawValue: request.method.rawValue), uri: request.path)
-        head.headers.add(name: "Host", value: target.address)
+        head.headers.add(name: "Host", value: target.hostField)
+        head.headers.add(name: "Accept-Encoding", value: "identity")
         if let route { head.headers.add(name: "Vik-Route", value: route) }
-        if let token = dialer.token { head.headers.add(name: "Authorization", value: "Bearer \(token.value)") }
+        let token: String? = dialer.token?.value
+        if let token { head.headers.add(name: "Authorization", value: "Bearer \(token)") }
         for (name, value) in request.fields { head.headers.add(name: name, value: value) }
         if let body = request.body {
             head.headers.add(name: "Content-Type", value: "application/json")
@@ -142,7 +181,11 @@ package final class NodeConnection: Sendable {
         let isUpload = request.body?.readableBytes ?? 0 >= Self.minUploadBytes
         while true {
             if case .head(let head) = try await next(limit, isUploading: isUpload) {
-                return APIResponse(status: Int(head.status.code), headers: head.headers)
+                var response = APIResponse(status: Int(head.status.code), headers: head.headers)
+                response.token = token
+                // A probe needs no token.
+                if let token, response.status == 200, request.path != "/livez" { dialer.token?.noteAccepted(token) }
+                return response
             }
         }
     }
@@ -186,8 +229,7 @@ package final class NodeConnection: Sendable {
                 unsent = rest
             }
             guard .now < end, !Task.isCancelled else {
-                // At once, because a node does not forward writes whose connection it finds closed.
-                close()
+                if limit.closesConnection { close() }
                 throw ConnectionError("\(target) does not answer")
             }
             _ = await inbox.wakeup.wait(until: unsent > 0 ? min(end, .now + Self.uploadCheckInterval) : end)
@@ -229,6 +271,9 @@ private final class Inbox: Sendable {
         var parts = CircularBuffer<HTTPClientResponsePart>()
         var failure: String?
         var isHandshakeFailure: Bool = false
+        var receivedResponses: Int = 0
+        var takenResponses: Int = 0
+        var respondedAt: Instant = .now
     }
 
     private let state = Mutex(State())
@@ -241,9 +286,26 @@ private final class Inbox: Sendable {
     var channel: (any Channel)? { state.withLock { $0.channel } }
     var failure: String? { state.withLock { $0.failure } }
     var isHandshakeFailure: Bool { state.withLock { $0.isHandshakeFailure } }
+    var receivedResponses: Int { state.withLock { $0.receivedResponses } }
+    var respondedAt: Instant { state.withLock { $0.respondedAt } }
+    var takenResponses: Int { state.withLock { $0.takenResponses } }
 
-    func take() -> HTTPClientResponsePart? { state.withLock { $0.parts.popFirst() } }
-    func put(_ part: HTTPClientResponsePart) { state.withLock { $0.parts.append(part) } }
+    func take() -> HTTPClientResponsePart? {
+        state.withLock { state in
+            let part = state.parts.popFirst()
+            if case .end = part { state.takenResponses += 1 }
+            return part
+        }
+    }
+
+    func put(_ part: HTTPClientResponsePart) {
+        state.withLock { state in
+            state.parts.append(part)
+            guard case .end = part else { return }
+            state.receivedResponses += 1
+            state.respondedAt = .now
+        }
+    }
 
     func connected(_ result: Result<any Channel, any Error>) {
         switch result {

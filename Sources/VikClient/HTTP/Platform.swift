@@ -57,6 +57,15 @@ enum Platform {
 
     static func errorText(_ code: Int32) -> String { String(cString: strerror(code)) }
 
+    /// Unlike Foundation, it also reads a pipe. Nil after an error, or if there is more.
+    static func contents(ofFile path: String, atMost limit: Int) -> [UInt8]? {
+        guard let file = fopen(path, "re") else { return nil }
+        defer { fclose(file) }
+        var bytes = [UInt8](repeating: 0, count: limit + 1)
+        let count = Int(fread(&bytes, 1, numericCast(limit + 1), file))
+        return ferror(file) == 0 && count <= limit ? Array(bytes[..<count]) : nil
+    }
+
     /// Why a file cannot be read; nil if its permissions allow it.
     static func readError(ofFile path: String) -> String? { access(path, R_OK) == 0 ? nil : errorText(errno) }
 

@@ -21,11 +21,12 @@ extension Dialer {
     ///
     /// - Returns: the connection, from which the caller reads the body piece by piece.
     func openStream(
-        _ path: String, at target: APITarget, route: String?, connectLimit: WaitLimit, responseLimit: WaitLimit
+        _ path: String, at target: APITarget, route: String?, round: Int, connectLimit: WaitLimit,
+        responseLimit: WaitLimit
     ) async throws(StreamFailure) -> NodeConnection {
         let connection: NodeConnection
         do throws(ConnectionError) {
-            connection = try await NodeConnection(to: target, route: route, self, connectLimit)
+            connection = try await NodeConnection(to: target, route: route, round: round, self, connectLimit)
         } catch {
             throw .notConnected(error)
         }

@@ -57,8 +57,9 @@ final class LeaseKeeper: Sendable {
         let deservesWarning = isFresh
         // In a task of its own, which the caller's cancellation does not reach.
         let isRevoked = await Task(executorPreference: pool.executor) { await self.revoke(within: time) }.value
+        if !isRevoked { pool.revokeEventually(lease) }
         if !isRevoked, deservesWarning {
-            pool.dialer.logger?.warning("could not revoke lease \(lease.id), so its keys stay until it expires")
+            pool.dialer.logger?.warning("could not revoke lease \(lease.id), so its keys may stay until it expires")
         }
         return try result.get()
     }

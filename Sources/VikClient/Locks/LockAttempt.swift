@@ -20,6 +20,7 @@ final class LockAttempt: Sendable {
     let deadline: Instant?
     private let isStarted = Atomic(false)
     private let hasReportedHolder = Atomic(false)
+    private let hasReportedPermanence = Atomic(false)
 
     init(_ client: VikClient, _ key: VikBytes, _ options: VikClient.LockOptions) throws(VikError) {
         _ = try VikClient.path(of: key)
@@ -49,7 +50,7 @@ final class LockAttempt: Sendable {
 
     /// - Returns: the fence, a number that grows from each holder to the next.
     func acquire(with lease: VikClient.Lease) async throws -> UInt64 {
-        var queue = LockQueue(client, lock: key, value: value, lease: lease)
+        var queue = LockQueue(client, lock: key, value: value, lease: lease, noteHolder: warnIfPermanent)
         var backoff = Backoff(pool.dialer)
         // Set once the key may already be this lease's, in which case those ahead are waiting for this client.
         var skipsQueue = false
@@ -72,6 +73,10 @@ final class LockAttempt: Sendable {
                 if holder == nil { holder = try await queue.takeLock(isFirst: keepsOrder) }
                 guard let holder else { continue }
                 if holder.lease == lease { return holder.version }
+                // Only a read shows whether the key has a time to live.
+                if holder.lease == nil, let entry = try? await client.withTimeout(Self.maxAttempt).get(key) {
+                    warnIfPermanent(entry)
+                }
                 await reportHolder()
                 guard !isLate else { throw endOfWait }
                 // Others may have arrived at the same time.
@@ -93,7 +98,16 @@ final class LockAttempt: Sendable {
             let holder = try? await client.withTimeout(Self.maxAttempt).get(key)
         else { return }
         hasReportedHolder.store(true, ordering: .relaxed)
+        warnIfPermanent(holder)
         whenHeld(holder)
+    }
+
+    /// Data may happen to have the lock's name, and that wait would never end.
+    @Sendable private func warnIfPermanent(_ holder: VikClient.Entry) {
+        guard holder.lease == nil, holder.expiresIn == nil, !hasReportedPermanence.exchange(true, ordering: .relaxed)
+        else { return }
+        pool.dialer.logger?.warning(
+            "the key \(key.quoted) has no lease or time to live, so it stays locked until it is deleted")
     }
 
     /// Logs an error that prolongs the wait. An outage is logged once for the whole client.
@@ -150,7 +164,5 @@ final class LockAttempt: Sendable {
 
 extension VikError {
     /// Whether the cause may go away without the caller changing anything. A proxy can say anything while it reloads.
-    var isTemporary: Bool {
-        [.unavailable, .diskFull, .unexpectedResponse, Code(rawValue: "too_many_idempotency_keys")].contains(code)
-    }
+    var isTemporary: Bool { [.unavailable, .diskFull, .unexpectedResponse].contains(code) }
 }

@@ -31,11 +31,16 @@ struct LockQueue: Sendable {
     private let value: VikBytes
     private let lease: VikClient.Lease
     private let prefix: VikBytes
+    private let noteHolder: @Sendable (VikClient.Entry) -> Void
     /// The lock also works without a queue.
     private(set) var isUsable = true
 
-    init(_ client: VikClient, lock: VikBytes, value: VikBytes, lease: VikClient.Lease) {
+    init(
+        _ client: VikClient, lock: VikBytes, value: VikBytes, lease: VikClient.Lease,
+        noteHolder: @escaping @Sendable (VikClient.Entry) -> Void
+    ) {
         self.client = client
+        self.noteHolder = noteHolder
         self.lock = lock
         self.value = value
         self.lease = lease
@@ -138,7 +143,8 @@ struct LockQueue: Sendable {
     /// lease expires. A waiter that is only slow still competes, because it finds no ticket ahead.
     private func evictStalledWaiters() async throws {
         var count = 1
-        while try await client.get(lock) == nil {
+        while true {
+            if let holder = try await client.get(lock) { return noteHolder(holder) }
             let tickets = try await first(count, of: ticketsAhead)
             guard let head = tickets.first else { return }
             try await Task.sleep(for: Self.stallTime)

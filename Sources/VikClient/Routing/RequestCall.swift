@@ -28,6 +28,8 @@ package struct RequestCall: Sendable {
     package enum Step: Equatable, Sendable {
         /// Only another node can serve the request, and a new connection may reach one behind the same endpoint.
         case redial
+        /// The node is overloaded, and every other would send the write back to it.
+        case stay(RetrySchedule.Step)
         /// Go to ``RequestCall/position``. In an overload, new connections would only add to it.
         case moveOn(RetrySchedule.Step, keepsConnection: Bool)
     }
@@ -45,6 +47,8 @@ package struct RequestCall: Sendable {
     /// Why the last attempt failed.
     private(set) var reason: String = "timed out before the request was sent"
     private(set) var attemptStart: ContinuousClock.Instant
+    /// What to add to a pause, because the last node has asked for it.
+    private(set) var retryAfter: Duration = .zero
 
     private let start: ContinuousClock.Instant
     private let deadline: ContinuousClock.Instant
@@ -56,6 +60,7 @@ package struct RequestCall: Sendable {
     private var openSince: ContinuousClock.Instant?
     /// Whether a node has got the request, and has then been silent for as long as it may.
     private var hasMetSilence: Bool = false
+    private var overloads: Int = 0
     /// A node's own explanation is more useful than the news that another node is down.
     private var busy: APIResponse?
     private var gone: APIResponse?
@@ -86,6 +91,9 @@ package struct RequestCall: Sendable {
     /// Whether the request may be sent again after an unknown outcome.
     var canRetry: Bool { request.isRoutedByClient ? idempotencyKey != nil : request.mayRepeat }
     private var mayBeApplied: Bool { openSince != nil }
+
+    /// Whether the whole timeout is shorter than a node may be silent, and so is no measure of the node.
+    var isBrief: Bool { schedule.failures == 0 && overloads == 0 && deadline - start < silence }
 
     func hasTimedOut(at now: ContinuousClock.Instant) -> Bool { isStrict && deadline <= now }
 
@@ -132,7 +140,7 @@ package struct RequestCall: Sendable {
     /// Whether a retry is both safe and likely to help.
     private func maySucceedLater(_ response: APIResponse) -> Bool {
         let isInvited = response.headers.contains(name: "Retry-After")
-        if canRetry { return isInvited || 502...504 ~= response.status }
+        if canRetry { return isInvited || response.isTemporaryFailure }
         guard isInvited, let rejection = response.rejection else { return false }
         return rejection.outcome == "not_applied" || request.path.hasPrefix("/cluster/")
     }
@@ -171,8 +179,15 @@ package struct RequestCall: Sendable {
         let redials = needsAnotherNode && schedule.redial(at: now)
         followsRedirects = !(redials && isMisdirectedRead)
         if redials { return .redial }
+        let overload: APIResponse? =
+            if case .busy(let response) = outcome, response.status == 429 { response } else { nil }
+        let isOverloaded: Bool = overload != nil
+        retryAfter = min(overload?.retryAfter ?? .zero, silence)
+        if isOverloaded, request.isWrite, request.isPatient {
+            overloads += 1
+            return .stay(now < deadline ? .pause(Backoff.pause(number: overloads)) : .giveUp)
+        }
         let step = schedule.fail(at: now, isTemporary: request.isPatient)
-        let isOverloaded = if case .busy(let response) = outcome { response.status == 429 } else { false }
         let isGoneEverywhere = gone != nil && schedule.hasTriedAll
         return .moveOn(isGoneEverywhere ? .giveUp : step, keepsConnection: isOverloaded)
     }

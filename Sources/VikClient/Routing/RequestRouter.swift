@@ -6,7 +6,7 @@ import NIOHTTP1
 /// may be in use.
 ///
 /// It follows redirects, and moves to the next endpoint when a node is silent or busy. A ``RequestCall`` decides what
-/// may be retried, and what the caller is told.
+/// may be retried, and what the caller is told. docs/client-rules.md has the rules that all clients share.
 struct RequestRouter: Sendable {
     /// What a client has learned about where to send requests.
     struct Route: Equatable {
@@ -34,8 +34,7 @@ struct RequestRouter: Sendable {
     private static let maxDetour = Duration.milliseconds(400)
     /// How long a connection may be idle before a write needs another probe.
     private static let maxIdle = Duration.seconds(1)
-    /// A node that was silent this long before a cancellation is not tried first next time. Otherwise a caller with a
-    /// short timeout of its own would never get past a hung node.
+    /// How long callers may give up on a node, without any response in between, before the client leaves it.
     private static let suspiciousSilence = Duration.milliseconds(100)
     /// How long writes are forwarded after a redirect has failed.
     private static let fallbackTime = Duration.seconds(60)
@@ -50,11 +49,12 @@ struct RequestRouter: Sendable {
     /// How long one node may be silent while there are others to try.
     var maxAttempt = defaultMaxAttempt
     var choosesIdempotencyKeys = true
+    /// The routers of a pool share theirs.
+    var abandoned = AbandonedAttempts()
 
     /// Whether any node has ever accepted a connection.
     private var hasConnected = false
     private var connection: NodeConnection?
-    private var lastResponse = Instant.now
     private var slot = IdempotencySlot()
 
     /// - Parameter endpoints: at least one, in the order in which to try them.
@@ -75,6 +75,8 @@ struct RequestRouter: Sendable {
         let label = ProxyRoute.label(turn: route.turn, endpointCount: endpoints.count)
         return connection?.target == route.shortcut ?? endpoints[route.position] && connection?.route == label
     }
+    /// How often every endpoint has failed.
+    var round: Int { route.turn / endpoints.count }
     var proxyRoute: String? { ProxyRoute.label(turn: route.turn, endpointCount: endpoints.count) }
 
     /// How long the first node may be silent, so that there is time left for others.
@@ -94,21 +96,23 @@ struct RequestRouter: Sendable {
         if let end = route.forwardsUntil, end <= start {
             route = Route(position: route.position, turn: route.turn, forwards: false)
         }
+        if abandoned.review(on: route) { moveOn() }
         let choosesKey = choosesIdempotencyKeys && request.isRoutedByClient && request.idempotencyKey == nil
         var call = RequestCall(
             request, spareKey: choosesKey ? slot.nextKey() : nil, endpointCount: endpoints.count,
             first: route.position, during: start...max(start, deadline), isStrict: isStrict,
             silence: isStrict ? firstAttempt(within: deadline - start) : maxAttempt, maxAttempt: maxAttempt)
         let tokenDeadline = isStrict ? deadline : max(deadline, start + maxAttempt)
-        var token = try await dialer.token?.obtain(until: tokenDeadline, on: dialer.group.any())
+        try await dialer.token?.obtain(until: tokenDeadline, on: dialer.group.any())
+        var mayReplaceToken: Bool = true
         while !call.isOver {
             call.beginAttempt(at: .now)
             let outcome = try await attempt(&call)
             if case .responded(let response) = outcome {
-                if response.isDenial, let rejected = token.take(), let shared = dialer.token {
-                    let isReplaced = await shared.replace(
-                        rejected: rejected, until: tokenDeadline, on: dialer.group.any())
-                    if isReplaced { continue }
+                if response.isDenial, Swift.exchange(&mayReplaceToken, with: false),
+                    await dialer.replaceToken(after: response, until: tokenDeadline)
+                {
+                    continue
                 }
                 if response.status == 410, choosesKey { slot = IdempotencySlot() }
                 if response.status >= 500, isStrict { moveOn() }
@@ -118,6 +122,7 @@ struct RequestRouter: Sendable {
             if step == .giveUp { break }
             if case .pause(let duration) = step {
                 whenPausing(unavailable(call.reason))
+                await dialer.sleep(until: min(.now + call.retryAfter, deadline))
                 await dialer.pause(duration, notBeyond: deadline)
             }
         }
@@ -130,17 +135,27 @@ struct RequestRouter: Sendable {
         if !Task.isCancelled {
             dialer.logger?.debug("request failed", metadata: ["endpoint": "\(endpoint)", "reason": "\(call.reason)"])
         }
-        let wasSilent = .now - call.attemptStart >= Self.suspiciousSilence
-        if wasSilent { dialer.resolver.prefetch(endpoints.map(\.host)) }
-        if Task.isCancelled, !wasSilent { return .giveUp }
-        guard case .moveOn(let step, let keepsConnection) = call.step(after: outcome, at: .now) else {
+        if .now - call.attemptStart >= Self.suspiciousSilence { dialer.resolver.prefetch(endpoints.map(\.host)) }
+        if call.isAbandoned {
+            let limit: Duration = Task.isCancelled ? Self.suspiciousSilence : .zero
+            let start: Instant = call.attemptStart + call.request.pollTime
+            let isSuspect: Bool =
+                abandoned.review(on: route)
+                || abandoned.condemnsNode(silentSince: start, limit: limit, endpointCount: endpoints.count)
+            if isSuspect { moveOn() }
+            return .giveUp
+        }
+        switch call.step(after: outcome, at: .now) {
+        case .redial:
             moveOn()
             return .retry
+        case .stay(let step): return step
+        case .moveOn(let step, let keepsConnection):
+            route.position = call.position
+            if !keepsConnection { route.turn += 1 }
+            route.shortcut = nil
+            return step
         }
-        route.position = call.position
-        if !keepsConnection { route.turn += 1 }
-        route.shortcut = nil
-        return step
     }
 
     private var endpoint: APITarget { endpoints[route.position] }
@@ -214,17 +229,41 @@ struct RequestRouter: Sendable {
         } catch {
             return .failure(error)
         }
+        guard !Task.isCancelled else {
+            self.connection = connection
+            return .failure(ConnectionError("cancelled before the request was sent"))
+        }
         let sent = Instant.now
         let transmission = try call.transmission(forwarded: route.forwards, at: sent)
         do throws(ConnectionError) {
-            let response = try await connection.exchange(transmission.request, call.limit(transmission.silence))
-            lastResponse = .now
+            let response = try await exchange(transmission.request, over: connection, transmission.silence, call)
+            abandoned.noteResponse(at: connection.respondedAt)
             if !response.endsConnection { self.connection = connection }
             return .success(response)
         } catch {
             if !call.canRetry { moveOn() }
             try call.noteLoss(of: transmission, after: .now - sent, "\(error)")
             return .failure(error)
+        }
+    }
+
+    private func exchange(
+        _ request: APIRequest, over connection: NodeConnection, _ silence: Duration, _ call: RequestCall
+    ) async throws(ConnectionError) -> APIResponse {
+        // A write that is still waiting for a handshake, or for room in the network, must stay unsent.
+        let mayRunOn: Bool = request.pollTime == .zero && (!request.isWrite || connection.sendsAtOnce(request))
+        var limit: WaitLimit = call.limit(silence)
+        limit.closesConnection = false
+        do throws(ConnectionError) {
+            return try await connection.exchange(request, limit)
+        } catch {
+            if mayRunOn, call.isAbandoned, connection.isOpen {
+                abandoned.add(connection, on: route)
+            } else {
+                // At once, because a node does not forward writes whose connection it finds closed.
+                connection.close()
+            }
+            throw error
         }
     }
 
@@ -237,16 +276,19 @@ struct RequestRouter: Sendable {
     ) async throws(ConnectionError) -> NodeConnection {
         let connection: NodeConnection
         // Behind a load balancer, a connection from before another's failure may lead to the same node.
-        if let idle = self.connection.take(), idle.target == target, idle.route == proxyRoute, idle.isOpen {
-            if .now - lastResponse < Self.maxIdle { return idle }
+        let label: String? = proxyRoute
+        let own = self.connection.take().flatMap { $0.target == target && $0.route == label && $0.isOpen ? $0 : nil }
+        if let idle = own ?? abandoned.takeConnection(to: target, route: label) {
+            if .now - idle.respondedAt < Self.maxIdle { return idle }
             connection = idle
         } else {
             let timeout = target == endpoint ? call.silence : min(call.silence, Self.maxDetour)
-            connection = try await NodeConnection(to: target, route: proxyRoute, dialer, call.limit(timeout))
+            connection = try await NodeConnection(
+                to: target, route: label, round: round, dialer, call.limit(timeout))
             hasConnected = true
         }
         guard probes else { return connection }
-        let response = try await connection.exchange(APIRequest(.get, "/livez"), call.limit(call.silence))
+        let response = try await exchange(APIRequest(.get, "/livez"), over: connection, call.silence, call)
         // A server error without a level comes from a proxy whose node is down.
         if response.status >= 500, !response.headers.contains(name: "Vik-Level"), call.isStrict {
             throw ConnectionError("\(target) responds with status \(response.status)")
@@ -258,4 +300,6 @@ struct RequestRouter: Sendable {
 
 extension RequestCall {
     fileprivate var isOver: Bool { Task.isCancelled || hasTimedOut(at: .now) }
+    /// Whether the caller has stopped waiting before the node has had its time.
+    fileprivate var isAbandoned: Bool { Task.isCancelled || (isBrief && hasTimedOut(at: .now)) }
 }

@@ -66,6 +66,8 @@ final class RouterPool: Sendable {
     let missingKeyPolls: Turnstile
     let releases: Turnstile
     let registrations: Turnstile
+    private let pendingReleases = PendingReleases()
+    private let abandoned = AbandonedAttempts()
     private let turnstiles: [RequestLane: Turnstile]
     private let usesIdempotencyKeys: Bool
     private let state: Mutex<State>
@@ -73,7 +75,7 @@ final class RouterPool: Sendable {
     init(_ endpoints: [APITarget], _ configuration: VikClient.Configuration) {
         let dialer = Dialer(
             group: configuration.eventLoopGroup ?? MultiThreadedEventLoopGroup.singleton,
-            trust: configuration.tls?.trust, token: SharedToken(configuration.token, configuration.tokenProvider),
+            trust: configuration.tls?.trust, token: SharedToken(configuration),
             resolver: configuration.resolver ?? HostResolver(), logger: configuration.logger)
         func turnstile(atMost places: Int, descriptorsPerPlace: Int) -> Turnstile {
             Turnstile(places: max(1, min(places, Platform.descriptorLimit / descriptorsPerPlace)), dialer)
@@ -101,6 +103,11 @@ final class RouterPool: Sendable {
 
     /// A router outside the pool, for work that must neither wait for other requests nor hold them up.
     func dedicatedRouter() -> RequestRouter { makeRouter(dialer, route: state.withLock { $0.route }) }
+
+    /// Keeps trying to revoke a lease, for as long as the client exists.
+    func revokeEventually(_ lease: VikClient.Lease) {
+        pendingReleases.add(lease, makeRouter(backgroundDialer, route: state.withLock { $0.route }))
+    }
 
     func moveOn() { state.withLock { $0.route.moveOn(endpointCount: endpoints.count) } }
 
@@ -176,6 +183,7 @@ final class RouterPool: Sendable {
         }
         var router = takeRouter(for: lane)
         router.maxAttempt = attemptTimeouts.maxAttempt
+        router.abandoned = abandoned
         let route = router.route
         let logger = router.dialer.logger
         let start = Instant.now

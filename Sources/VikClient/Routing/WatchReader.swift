@@ -30,6 +30,8 @@ struct WatchReader: Sendable {
     /// As in ``RequestRouter/Route``.
     private var turn: Int
     private var connection: NodeConnection?
+    /// That of the current stream.
+    private var token: String?
     /// The cluster of the current stream, which may differ from that of ``position`` until a reset.
     private var cluster: String?
     /// Whether any node has accepted this watch. From then on, the client's timeout no longer applies.
@@ -82,6 +84,8 @@ struct WatchReader: Sendable {
 
     /// The next line for the caller. Whenever a stream ends, it continues at the next endpoint.
     private mutating func receive() async throws(VikError) -> WatchLine {
+        // A new stream shows the cluster that this client has moved to a new token.
+        if position != nil, received.readableBytes == 0, await hasOutdatedToken() { connection.take()?.close() }
         while true {
             if connection == nil { try await connect() }
             var pause: Duration?
@@ -148,8 +152,8 @@ struct WatchReader: Sendable {
         var schedule = RetrySchedule(
             endpointCount: endpoints.count, first: current, deadline: hasBegun ? nil : deadline,
             triesEveryEndpoint: !isStrict)
-        // It is nil once it has been replaced, which happens at most once.
-        var token = try await dialer.token?.obtain(until: max(deadline, .now + maxAttempt), on: dialer.group.any())
+        try await dialer.token?.obtain(until: max(deadline, .now + maxAttempt), on: dialer.group.any())
+        var mayReplaceToken: Bool = true
         while !Task.isCancelled {
             let limit = waitLimit(for: schedule, deadline: deadline)
             do throws(StreamFailure) {
@@ -162,12 +166,14 @@ struct WatchReader: Sendable {
                     if schedule.failures == 0 || !wasCutShort { reason = "\(cause)" }
                 case .rejected(let response):
                     let rejection = VikError(response, toWrite: false)
+                    if rejection.origin == .node { pool.facts.markReached() }
                     reason = "\(endpoints[current]): \(rejection.message)"
                     if rejection.code == .gone {
                         endpointsWithoutEntries.insert(current)
                     } else if !error.isTemporary, !outlasts(rejection, status: response.status) {
-                        guard rejection.isDenial, let rejected = token.take() else { throw rejection }
-                        guard await replaceToken(rejected) else { throw rejection }
+                        guard rejection.isDenial, exchange(&mayReplaceToken, with: false),
+                            await dialer.replaceToken(after: response, until: .now + maxAttempt)
+                        else { throw rejection }
                         continue
                     }
                 }
@@ -215,10 +221,11 @@ struct WatchReader: Sendable {
         return status >= 500 || isFromKnownProxy
     }
 
-    /// - Returns: whether there is another token to try now.
-    private func replaceToken(_ rejected: String) async -> Bool {
-        guard let token = dialer.token else { return false }
-        return await token.replace(rejected: rejected, until: .now + maxAttempt, on: dialer.group.any())
+    /// Whether the token's file has a successor for that of the stream.
+    private func hasOutdatedToken() async -> Bool {
+        guard let shared = dialer.token, shared.followsFile else { return false }
+        try? await shared.obtain(until: .now + maxAttempt, on: dialer.group.any())
+        return shared.value != token
     }
 
     /// Begins a stream at the current endpoint.
@@ -227,9 +234,11 @@ struct WatchReader: Sendable {
         if let position { path += "&since=\(position)" }
         if wantsState { path += "&initial=true" }
         path += "&progress=\(Self.progressInterval.components.seconds)"
+        token = dialer.token?.value
         let route = ProxyRoute.label(turn: turn, endpointCount: endpoints.count)
         let stream = try await dialer.openStream(
-            path, at: endpoints[current], route: route, connectLimit: limit, responseLimit: limit)
+            path, at: endpoints[current], route: route, round: turn / endpoints.count, connectLimit: limit,
+            responseLimit: limit)
         received = try await firstLines(of: stream, limit)
         connection = stream
         hasBegun = true

@@ -79,6 +79,7 @@ package actor Registration {
         } catch {
             let cause = error as? VikError ?? VikError(.unavailable, "\(error)")
             if cause.code == .unavailable { pool.facts.noteFailedRevocation(within: time) }
+            if cause.isTemporary, let lease { pool.revokeEventually(lease) }
             return cause
         }
     }

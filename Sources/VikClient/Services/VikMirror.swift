@@ -150,7 +150,26 @@ extension VikClient.Event {
 
 extension VikClient {
     /// Reads all keys with a prefix. They stay up to date only during ``VikMirror/run()``.
-    public func mirror(prefix: some VikBytesConvertible) async throws -> VikMirror {
+    ///
+    /// - Parameters:
+    ///   - prefix: That of the keys.
+    ///   - wait: How long to wait out an outage, once a node has responded to this client; by default for ever.
+    public func mirror(prefix: some VikBytesConvertible, wait: Duration? = nil) async throws -> VikMirror {
+        let pool = try pool.get()
+        let start = Instant.now
+        var backoff = Backoff(pool.dialer)
+        while true {
+            do {
+                return try await loadMirror(prefix: prefix)
+            } catch let error as VikError where error.code == .unavailable && pool.facts.hasBeenReached {
+                if let wait, .now - start >= wait { throw error }
+                pool.notice.noteFailure(error, since: nil, pool.dialer.logger)
+            }
+            await backoff.pause()
+        }
+    }
+
+    private func loadMirror(prefix: some VikBytesConvertible) async throws -> VikMirror {
         var state = WatchedState()
         for try await event in watch(prefix: prefix).events(initialState: true) {
             let isComplete = try state.apply(event)

@@ -33,9 +33,13 @@ final class ScenarioDriver: Sendable {
             let numbers = words.dropFirst(2).compactMap { Int($0) }
             return "\(try await run(words[0], key: words.dropFirst().first ?? "", numbers))"
         } catch {
+            FileHandle.standardError.write(Data("\(error)\n".utf8))
             return "error \((error as? VikError)?.code.rawValue ?? "\(error)")"
+                + Self.mark((error as? VikError)?.isReplayed)
         }
     }
+
+    private static func mark(_ isReplayed: Bool?) -> String { isReplayed == true ? " replayed" : "" }
 
     private func run(_ command: String, key: String, _ numbers: [Int]) async throws -> any Sendable {
         switch command {
@@ -44,6 +48,17 @@ final class ScenarioDriver: Sendable {
             dump((configuration, db), to: &text)
             return text.replacing("\n", with: " ")
         case "increment": return try await db.increment(key)
+        case "get": return try await db.get(key)?.value ?? "missing"
+        case "put": try await db.put(key, Data(count: numbers[0]))
+        case "create": return try await create(key, idempotencyKey: "\(key)\(numbers[0])")
+        case "create_in_transaction":
+            let result = try await db.withIdempotencyKey("\(key)\(numbers[0])")
+                .transaction(if: [.absent(key)]) { $0.put(key, "") }
+            return (result.succeeded ? "then" : "else") + Self.mark(result.isReplayed)
+        case "hurried_gets": return await hurry(numbers[0], count: numbers[1]) { _ = try await self.db.get(key) }
+        case "hurried_increments":
+            return await hurry(numbers[0], count: numbers[1]) { try await self.db.increment(key) }
+        case "crowded_gets": return await crowdedGets(key, milliseconds: numbers[0], callers: numbers[1])
         case "get_at": return try await db.get(key, at: .version(UInt64(numbers[0])))?.value ?? "missing"
         case "history": return try await db.history(of: key).reduce(0) { count, _ in count + 1 }
         case "scan": return try await scan(key)
@@ -69,6 +84,38 @@ final class ScenarioDriver: Sendable {
         default: return "unknown command"
         }
         return "ok"
+    }
+
+    private func create(_ key: String, idempotencyKey: String) async throws -> String {
+        let isReplayed = Atomic(false)
+        try await db.withIdempotencyKey(idempotencyKey) { isReplayed.store(true, ordering: .relaxed) }
+            .put(key, "", if: .absent)
+        return "created" + Self.mark(isReplayed.load(ordering: .relaxed))
+    }
+
+    private func hurry(_ milliseconds: Int, count: Int, _ call: @escaping @Sendable () async throws -> Void) async
+        -> Int
+    {
+        var successes = 0
+        for _ in 0..<count {
+            let task = Task(operation: call)
+            let timer = Task {
+                try await Task.sleep(for: .milliseconds(milliseconds))
+                task.cancel()
+            }
+            if case .success = await task.result { successes += 1 }
+            timer.cancel()
+        }
+        return successes
+    }
+
+    private func crowdedGets(_ key: String, milliseconds: Int, callers: Int) async -> Int {
+        await withTaskGroup { group in
+            for _ in 0..<callers {
+                group.addTask { await self.hurry(milliseconds, count: 3) { _ = try await self.db.get(key) } }
+            }
+            return await group.reduce(0, +)
+        }
     }
 
     private func scan(_ prefix: String) async throws -> Int {

@@ -49,7 +49,7 @@ struct DeleteCommand: RemoteCommand {
         guard let prefix else {
             let key: Data = try keys.key(key ?? "")
             FolderHint.warn(about: key, as: "delete")
-            try await repetition.apply(to: db).delete(key, if: condition.preconditions.first)
+            try await repetition.apply(to: db, for: "delete").delete(key, if: condition.preconditions.first)
             return
         }
         let bytes = try keys.keyEncoding.bytes(of: prefix)

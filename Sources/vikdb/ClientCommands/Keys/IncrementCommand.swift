@@ -35,7 +35,7 @@ struct IncrementCommand: RemoteCommand {
     @OptionGroup var cluster: ClusterFlags
 
     func run(_ db: VikClient) async throws {
-        let number = try await repetition.apply(to: db)
+        let number = try await repetition.apply(to: db, for: "increment")
             .increment(keys.key(key), by: amount, expiresAfter: ttl)
         try StandardOutput.write(line: "\(number)")
     }

@@ -64,7 +64,7 @@ struct PutCommand: RemoteCommand {
     }
 
     func run(_ db: VikClient) async throws {
-        let version = try await repetition.apply(to: db)
+        let version = try await repetition.apply(to: db, for: "put")
             .put(keys.key(key), content(), expires: expiry, if: condition.preconditions.first)
         try StandardOutput.write(line: "\(version)")
     }
@@ -108,7 +108,13 @@ struct RepetitionFlags: ParsableArguments {
             default: "a new one per run"))
     var idempotencyKey: String?
 
-    func apply(to db: VikClient) -> VikClient { idempotencyKey.map(db.withIdempotencyKey) ?? db }
+    /// - Parameter command: the name that a warning starts with.
+    func apply(to db: VikClient, for command: String) -> VikClient {
+        guard let idempotencyKey else { return db }
+        return db.withIdempotencyKey(idempotencyKey) {
+            StandardError.warn(command, "this is a replay of the first attempt with this idempotency key")
+        }
+    }
 }
 
 /// The condition that a key must meet for a write to take effect.

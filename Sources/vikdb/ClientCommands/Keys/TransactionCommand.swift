@@ -92,7 +92,7 @@ struct TransactionCommand: RemoteCommand {
         if output == .raw {
             StandardError.warn("txn", "-output raw is not supported here, so values are printed as text")
         }
-        let outcome = try await repetition.apply(to: db).transaction(if: script.conditions) {
+        let outcome = try await repetition.apply(to: db, for: "txn").transaction(if: script.conditions) {
             for operation in script.then { operation.add(to: &$0) }
         } else: {
             for operation in script.otherwise { operation.add(to: &$0) }

@@ -130,15 +130,10 @@ struct LockCommand: RemoteCommand {
         }
     }
 
-    /// Reports who holds the lock. Outside a terminal it reports only a lock that will never expire, because cron
-    /// would mail any output.
+    /// Reports who holds the lock, but only in a terminal, because cron would mail any output.
     @Sendable private func nameHolder(_ key: VikClient.Entry) {
-        if key.lease == nil, key.expiresIn == nil {
-            StandardError.write(
-                line: "vikdb lock: the key has no lease or time to live, so it stays locked until it is deleted")
-        } else if isatty(STDERR_FILENO) == 1 {
-            let holder = LogText.escaped(key.value.description)
-            StandardError.write(line: "vikdb lock: \(holder) has the lock" + (wait == .zero ? "" : ", waiting"))
-        }
+        guard key.lease != nil || key.expiresIn != nil, isatty(STDERR_FILENO) == 1 else { return }
+        let holder = LogText.escaped(key.value.description)
+        StandardError.write(line: "vikdb lock: \(holder) has the lock" + (wait == .zero ? "" : ", waiting"))
     }
 }

@@ -1,11 +1,13 @@
 // Package vikdb is a client for VikDB, the replicated key-value store.
 //
 // Every call follows the leader, and is retried at other nodes until its context ends or Config.Timeout has passed. A
-// retried write is applied only once. Keys are strings that may hold any bytes.
+// retried write is applied only once. Keys are strings that may hold any bytes. docs/client-rules.md has the rules
+// that all clients share.
 package vikdb
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log"
 	"net/http"
@@ -20,12 +22,16 @@ type Client struct {
 	timeout   time.Duration
 	token     *token
 	logger    *log.Logger
+	transport http.RoundTripper
 
 	// Renewals and releases have connections of their own, so that other calls cannot cost a lock.
 	calls, upkeep, polls, queues, streams *pool
 
 	slots slotStack
 	route atomic.Pointer[route]
+	judge silenceJudge
+	// Each holds a value for each exchange or dial that has outlived its caller, or for a release that is retried.
+	abandoned, lateRelease chan struct{}
 	// Until then, followers are asked to forward writes, because their redirects were of no use.
 	forwardUntil atomic.Pointer[time.Time]
 	// Until a node has responded, the endpoints may simply be wrong.
@@ -44,14 +50,24 @@ func New(config Config) (*Client, error) {
 		return nil, err
 	}
 	c := &Client{endpoints: config.Endpoints, timeout: config.Timeout, logger: config.Logger}
-	if c.token, err = newToken(config); err != nil {
+	if c.token, err = newToken(config, c.warning("trying the previous token")); err != nil {
 		return nil, err
 	}
-	dialer, err := newDialer(config, c.warning("the TLS files have changed, but their previous contents stay in use"))
+	badFiles := c.warning("the TLS files have changed, but their previous contents stay in use")
+	source, err := newTLSSource(config, badFiles)
 	if err != nil {
 		return nil, err
 	}
+	if c.transport = (poolTransport{}); config.WrapTransport != nil {
+		c.transport = config.WrapTransport(c.transport)
+	}
+	dialer := &dialer{tls: source, endpoints: len(c.endpoints)}
 	descriptors := descriptorLimit()
+	c.abandoned = make(chan struct{}, least(maxAbandoned, descriptors/8))
+	c.lateRelease = make(chan struct{}, 1)
+	if c.judge.round = len(c.endpoints); c.judge.round < minRound {
+		c.judge.round = minRound
+	}
 	c.calls = newPool(c.endpoints, dialer, least(64, descriptors/4))
 	c.upkeep = newPool(c.endpoints, dialer, least(32, descriptors/8))
 	c.polls = newPool(c.endpoints, dialer, least(256, descriptors/8))
@@ -64,7 +80,7 @@ func New(config Config) (*Client, error) {
 }
 
 // Close ends all watches and mirrors, cancels the contexts of all locks and leases, and closes idle connections.
-// A call that is under way finishes its current attempt.
+// A call that is under way finishes its current attempt, and releases that have failed are no longer retried.
 //
 // It releases nothing, because work under a lock may still be going on. What you have not released expires.
 func (c *Client) Close() error {
@@ -127,24 +143,43 @@ type pool struct {
 
 func newPool(endpoints []string, dialer *dialer, size int) *pool {
 	p := &pool{}
+	connections := 0
 	if size > 0 {
-		p.places = make(chan struct{}, size)
+		p.places, connections = make(chan struct{}, size), size+maxAbandoned
 	}
 	for range endpoints {
 		// A Transport follows no redirects and, with these settings, uses no proxy.
 		p.transports = append(p.transports, &http.Transport{
-			DialContext: dialer.DialContext, DialTLSContext: dialer.dialTLS, DisableCompression: true,
-			MaxConnsPerHost: size, MaxIdleConnsPerHost: size, IdleConnTimeout: 30 * time.Second,
+			DialContext: outlivingAttempts(dialer.dial), DialTLSContext: outlivingAttempts(dialer.dialTLS),
+			MaxConnsPerHost: connections, MaxIdleConnsPerHost: size, IdleConnTimeout: 30 * time.Second,
+			DisableCompression: true,
 		})
 	}
 	return p
 }
 
+func (p *pool) leave() {
+	if p.places != nil {
+		<-p.places
+	}
+}
+
+// poolTransport sends each request over the connections that its attempt has chosen.
+type poolTransport struct{}
+
+func (poolTransport) RoundTrip(request *http.Request) (*http.Response, error) {
+	a := attemptOf(request.Context())
+	if a == nil {
+		return nil, invalid("the result of WrapTransport must keep each request's context")
+	}
+	return a.pool.transports[a.route.position].RoundTrip(request)
+}
+
 // warning logs a condition that lasts, once until it is reset.
 type warning struct {
-	logger   *log.Logger
-	text     string
-	isLogged atomic.Bool
+	logger *log.Logger
+	text   string
+	cause  atomic.Pointer[error]
 }
 
 func (c *Client) warning(format string, arguments ...any) *warning {
@@ -152,12 +187,32 @@ func (c *Client) warning(format string, arguments ...any) *warning {
 }
 
 func (w *warning) log(cause error) {
-	if !w.isLogged.Swap(true) {
+	if w.cause.Swap(&cause) == nil {
 		w.logger.Printf("warning: %s: %v", w.text, cause)
 	}
 }
 
-func (w *warning) reset() { w.isLogged.Store(false) }
+func (w *warning) reset() { w.cause.Store(nil) }
+
+// err returns the latest cause, unless the condition has passed.
+func (w *warning) err() error {
+	if cause := w.cause.Load(); cause != nil {
+		return *cause
+	}
+	return nil
+}
+
+// outlastOutages repeats work that needs a lease. Once a node has responded, only the context limits that.
+func (c *Client) outlastOutages(ctx context.Context, warning *warning, work func() error) error {
+	for pauses := (backoff{}); ; sleep(ctx, pauses.next()) {
+		err := work()
+		hasLostLease := errors.Is(err, ErrLost) || errors.Is(err, ErrLeaseNotFound)
+		if err == nil || ctx.Err() != nil || !hasLostLease && !(isTemporary(err) && c.hasContact.Load()) {
+			return err
+		}
+		warning.log(err)
+	}
+}
 
 func least[T ~int | ~int64](one, other T) T {
 	if one < other {

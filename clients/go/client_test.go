@@ -2,6 +2,7 @@ package vikdb_test
 
 import (
 	"context"
+	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -16,6 +17,7 @@ import (
 	"sort"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -140,10 +142,152 @@ func TestZeroValuesNeverMeanEverythingOrForEver(t *testing.T) {
 		failure(db.Txn(ctx, vikdb.Txn{Else: []vikdb.Op{vikdb.OpDeleteRange("a", "")}})),
 		failure(db.Txn(ctx, vikdb.Txn{Then: []vikdb.Op{vikdb.OpPut("a", nil, vikdb.IfAbsent())}})),
 		failure(vikdb.New(vikdb.Config{Endpoints: []string{}})),
+		failure(vikdb.New(vikdb.Config{Endpoints: []string{url}, TLS: new(tls.Config)})),
 	} {
 		expect(t, err, vikdb.ErrInvalid)
 	}
 	expect(t, len(requests()), 0)
+}
+
+func TestOperationsAndConditionsCopyTheirValues(t *testing.T) {
+	db, buffer := connect(t), []byte("one")
+	must(db.Put(ctx, "copied/0", buffer))
+	txn := vikdb.Txn{If: []vikdb.Condition{vikdb.ValueIs("copied/0", vikdb.Equal, buffer)}}
+	txn.Then = append(txn.Then, vikdb.OpPut("copied/1", buffer))
+	copy(buffer, "six")
+	expect(t, must(db.Txn(ctx, txn)).Succeeded, true)
+	expect(t, string(must(db.Get(ctx, "copied/1")).Value), "one")
+}
+
+func TestErrorsNameTheirKey(t *testing.T) {
+	db := connect(t)
+	must(db.Put(ctx, "named", []byte("text")))
+	for _, err := range []error{
+		failure(db.Get(ctx, "named\n")), failure(db.Put(ctx, "named", nil, vikdb.IfAbsent())),
+		failure(db.Increment(ctx, "named", 1)), failure(db.TryLock(ctx, "named", vikdb.LockOptions{})),
+		failure(must(db.Txn(ctx, vikdb.Txn{Then: []vikdb.Op{vikdb.OpGet("named\n")}})).Results[0].Entry()),
+	} {
+		expect(t, regexp.MustCompile(`^vikdb: key "named(\\n)?": `).MatchString(err.Error()), true)
+	}
+}
+
+func TestAWriteUnderALostLockSaysSo(t *testing.T) {
+	db := connect(t)
+	lock := must(db.Lock(ctx, "lost/lock", vikdb.LockOptions{TTL: time.Hour}))
+	derived, cancel := context.WithCancel(lock.Context())
+	defer cancel()
+	must(db.Delete(ctx, "lost/lock"))
+	<-derived.Done()
+	err := failure(db.Put(derived, "lost/key", nil))
+	expect(t, err, vikdb.ErrLost)
+	expect(t, err, context.Canceled)
+	expect(t, strings.Contains(err.Error(), `the lock "lost/lock" was lost`), true)
+
+	released := must(db.Lock(ctx, "lost/lock", vikdb.LockOptions{TTL: time.Hour}))
+	expect(t, released.Release(), nil)
+	expect(t, errors.Is(failure(db.Put(released.Context(), "lost/key", nil)), vikdb.ErrLost), false)
+}
+
+func TestAWatchContinuesFromAListAndTellsWhenItHasBegun(t *testing.T) {
+	db := connect(t)
+	must(db.Put(ctx, "listed/before", nil))
+	entries, position, err := db.ListWithPosition(ctx, vikdb.Range{Prefix: "listed/"})
+	expect(t, []any{len(entries), err}, []any{1, nil})
+	must(db.Put(ctx, "listed/after", nil))
+	for wanted, options := range map[string]vikdb.WatchOptions{
+		"listed/after": {After: position},
+		"listed/begun": {OnStart: func() { must(db.Put(ctx, "listed/begun", nil)) }},
+	} {
+		expect(t, db.WatchPrefix(ctx, "listed/", options, func(event vikdb.Event) error {
+			expect(t, event.Changes[0].Key, wanted)
+			return io.EOF
+		}), io.EOF)
+	}
+}
+
+func TestAMirrorShowsAWriteOnceItHasReachedItsVersion(t *testing.T) {
+	db := connect(t)
+	mirror := must(db.Mirror(ctx, "reached/"))
+	for round := 0; round < 20; round++ {
+		version := must(db.Put(ctx, "reached/key", nil))
+		expect(t, mirror.WaitFor(ctx, version), nil)
+		entry, _ := mirror.Get("reached/key")
+		expect(t, entry.Version, version)
+	}
+	expect(t, mirror.WaitFor(ctx, must(db.Put(ctx, "not reached", nil))), nil)
+	mirror.Close()
+	expect(t, mirror.WaitFor(ctx, 1<<60), vikdb.ErrClosed)
+}
+
+type transportFunc func(*http.Request) (*http.Response, error)
+
+func (f transportFunc) RoundTrip(request *http.Request) (*http.Response, error) { return f(request) }
+
+func TestMirrorsAndRegistrationsReportAnErrorForAsLongAsItLasts(t *testing.T) {
+	var isDenied atomic.Bool
+	denial := errors.New("denied")
+	streams := make(chan io.Closer, 100)
+	db := must(vikdb.New(vikdb.Config{
+		Logger: log.New(io.Discard, "", 0), Timeout: time.Minute,
+		TokenFunc: func(context.Context) (string, error) {
+			return "app.secret", map[bool]error{true: denial}[isDenied.Load()]
+		},
+		WrapTransport: func(next http.RoundTripper) http.RoundTripper {
+			return transportFunc(func(request *http.Request) (*http.Response, error) {
+				request.Header.Del("Authorization")
+				response, err := next.RoundTrip(request)
+				if err == nil && request.URL.Path == "/kv/watch" {
+					streams <- response.Body
+				}
+				return response, err
+			})
+		},
+	}))
+	defer db.Close()
+	mirror, registration := must(db.Mirror(ctx, "lasting/")), must(db.Register(ctx, "lasting/1", nil, time.Hour))
+	isDenied.Store(true)
+	(<-streams).Close()
+	eventually(t, func() bool { return errors.Is(mirror.Err(), denial) && errors.Is(registration.Err(), denial) })
+	isDenied.Store(false)
+	eventually(t, func() bool { return mirror.Err() == nil && registration.Err() == nil })
+}
+
+func TestEachAttemptUsesTheCallersTLSTokenAndTransport(t *testing.T) {
+	type traceKey struct{}
+	server := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Header.Get("Authorization") == "Bearer app.new" {
+			written(w, r)
+		} else {
+			respond(401, `{"success":false,"code":"unauthorized"}`)(w, r)
+		}
+	}))
+	defer server.Close()
+	token := "app.old"
+	var traces []any
+	db := must(vikdb.New(vikdb.Config{
+		Endpoints: []string{server.URL}, Timeout: time.Minute,
+		TLS:       server.Client().Transport.(*http.Transport).TLSClientConfig,
+		TokenFunc: func(context.Context) (string, error) { return token, nil },
+		WrapTransport: func(next http.RoundTripper) http.RoundTripper {
+			return transportFunc(func(request *http.Request) (*http.Response, error) {
+				token, traces = "app.new", append(traces, request.Context().Value(traceKey{}))
+				return next.RoundTrip(request)
+			})
+		},
+	}))
+	defer db.Close()
+	traced, cancel := context.WithCancel(context.WithValue(ctx, traceKey{}, "span"))
+	defer cancel()
+	expect(t, must(db.Put(traced, "a", nil)), uint64(7))
+	expect(t, traces, []any{"span", "span"})
+}
+
+func TestTheTimeoutLimitsTokenFunc(t *testing.T) {
+	url, _ := fakeNode(t, written)
+	hang := func(ctx context.Context) (string, error) { <-ctx.Done(); return "", ctx.Err() }
+	db := must(vikdb.New(vikdb.Config{Endpoints: []string{url}, Timeout: time.Second, TokenFunc: hang}))
+	defer db.Close()
+	expect(t, failure(db.Get(ctx, "a")), vikdb.ErrUnauthorized)
 }
 
 func TestTransactionsTellEmptyValuesFromMissingKeys(t *testing.T) {
@@ -167,6 +311,8 @@ func TestAllPagesOfAScanShowOneState(t *testing.T) {
 	}
 	expect(t, keys(db, vikdb.Range{Prefix: "pages/", Reverse: true, Limit: 2}), []string{"pages/1699", "pages/1698"})
 	expect(t, len(keys(db, vikdb.Range{Prefix: "pages/", LatestPages: true})), 1400)
+	expect(t, must(db.Count(ctx, vikdb.Range{Prefix: "pages/"})), int64(1400))
+	expect(t, must(db.Count(ctx, vikdb.Range{Prefix: "pages/", Limit: 9, Reverse: true})), int64(9))
 	count := 0
 	expect(t, db.Scan(ctx, vikdb.Range{Prefix: "pages/"}, func(vikdb.Entry) error {
 		if count++; count == 1 {

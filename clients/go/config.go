@@ -1,9 +1,12 @@
 package vikdb
 
 import (
+	"context"
+	"crypto/tls"
 	"fmt"
 	"log"
 	"net"
+	"net/http"
 	"os"
 	"regexp"
 	"strconv"
@@ -18,13 +21,20 @@ type Config struct {
 	Endpoints []string
 	// Timeout limits each request, including its retries. The default is 10 seconds, and the most is 10 minutes.
 	Timeout time.Duration
-	// Token is an access token, and TokenFile a file with one, which is read again when a node rejects it. The
+	// Token is an access token, and TokenFile a file with one, whose replacement is noticed within ten seconds. The
 	// defaults are VIKDB_TOKEN and VIKDB_TOKEN_FILE.
 	Token, TokenFile string
+	// TokenFunc returns the token instead. It is called for every attempt, from any goroutine, so it should cache.
+	TokenFunc func(context.Context) (string, error)
 	// CAFile has the CAs for https, instead of the system's. CertFile and KeyFile are a client certificate. All are
 	// PEM, and are read again for each new connection. The defaults are VIKDB_TLS_CA_FILE, VIKDB_TLS_CERT_FILE and
 	// VIKDB_TLS_KEY_FILE.
 	CAFile, CertFile, KeyFile string
+	// TLS replaces those three files and their variables.
+	TLS *tls.Config
+	// WrapTransport is called once, to add tracing or metrics. Its result sees every attempt, with the values of the
+	// caller's context. It must pass each request on once, with its context, because the client does the retrying.
+	WrapTransport func(http.RoundTripper) http.RoundTripper
 	// Logger gets warnings about outages that background work waits out. The default is log.Default().
 	Logger *log.Logger
 }
@@ -40,16 +50,22 @@ func (c Config) GoString() string { return c.String() }
 
 // complete fills in the defaults, and gives each endpoint the form scheme://host:port.
 func (c Config) complete() (Config, error) {
-	if c.Token == "" && c.TokenFile == "" {
-		c.Token, c.TokenFile = os.Getenv("VIKDB_TOKEN"), os.Getenv("VIKDB_TOKEN_FILE")
-	}
-	for name, field := range map[string]*string{"CA": &c.CAFile, "CERT": &c.CertFile, "KEY": &c.KeyFile} {
-		if *field == "" {
-			*field = os.Getenv("VIKDB_TLS_" + name + "_FILE")
-		}
-	}
 	if c.Logger == nil {
 		c.Logger = log.Default()
+	}
+	if c.Token == "" && c.TokenFile == "" && c.TokenFunc == nil {
+		c.Token, c.TokenFile = os.Getenv("VIKDB_TOKEN"), os.Getenv("VIKDB_TOKEN_FILE")
+		if c.Token != "" && c.TokenFile != "" {
+			c.Logger.Print("warning: VIKDB_TOKEN_FILE has no effect, because VIKDB_TOKEN is set too")
+			c.TokenFile = ""
+		}
+	}
+	for name, field := range map[string]*string{"CA": &c.CAFile, "CERT": &c.CertFile, "KEY": &c.KeyFile} {
+		if c.TLS != nil && *field != "" {
+			return c, invalid("set either TLS, or CAFile, CertFile and KeyFile")
+		} else if c.TLS == nil && *field == "" {
+			*field = os.Getenv("VIKDB_TLS_" + name + "_FILE")
+		}
 	}
 	if c.Timeout == 0 {
 		c.Timeout = 10 * time.Second
@@ -61,7 +77,7 @@ func (c Config) complete() (Config, error) {
 	if urls == nil {
 		urls = []string{"http://localhost:8080"}
 		if list, isSet := os.LookupEnv("VIKDB_ENDPOINTS"); isSet {
-			urls = strings.FieldsFunc(trim(list), func(character rune) bool { return character == ',' })
+			urls = splitList(list)
 		}
 	}
 	// A script has probably failed to fill it in, and does not mean this machine.
@@ -69,13 +85,22 @@ func (c Config) complete() (Config, error) {
 		return c, invalid("Endpoints or VIKDB_ENDPOINTS is empty: list the nodes, or leave it unset to use localhost")
 	}
 	var err error
-	c.Endpoints, err = parseEndpoints(urls, c.CAFile != "" || c.CertFile != "" || c.KeyFile != "")
+	c.Endpoints, err = parseEndpoints(urls, c.TLS != nil || c.CAFile != "" || c.CertFile != "" || c.KeyFile != "")
 	return c, err
 }
 
-func parseEndpoints(urls []string, hasTLSFiles bool) ([]string, error) {
+func splitList(list string) (entries []string) {
+	for _, entry := range strings.Split(list, ",") {
+		if trim(entry) != "" {
+			entries = append(entries, entry)
+		}
+	}
+	return entries
+}
+
+func parseEndpoints(urls []string, hasTLS bool) ([]string, error) {
 	scheme := "http"
-	if hasTLSFiles {
+	if hasTLS {
 		scheme = "https"
 	}
 	var endpoints []string
@@ -85,8 +110,8 @@ func parseEndpoints(urls []string, hasTLSFiles bool) ([]string, error) {
 		case endpoint == "":
 			// It is not quoted, because it may hold a password, or be a secret in the wrong place.
 			return nil, invalid("endpoint %d is invalid: write http://host:port or https://host:port", number+1)
-		case hasTLSFiles && !isHTTPS(endpoint):
-			return nil, invalid("TLS files are configured, but %s would not use them: write https://", endpoint)
+		case hasTLS && !isHTTPS(endpoint):
+			return nil, invalid("TLS is configured, but %s would not use it: write https://", endpoint)
 		case number > 0 && isHTTPS(endpoint) != isHTTPS(endpoints[0]):
 			return nil, invalid("the endpoints mix http and https: use one scheme for all")
 		case indexOf(endpoints, endpoint) < 0:
@@ -95,6 +120,8 @@ func parseEndpoints(urls []string, hasTLSFiles bool) ([]string, error) {
 	}
 	return endpoints, nil
 }
+
+var defaultPorts = map[string]string{"http": "80", "https": "443"}
 
 var endpointPattern = regexp.MustCompile(`^(?:(https?)://)?([a-z0-9._-]+|\[[0-9a-f:.]+\])(?::([0-9]{1,5}))?/?$`)
 
@@ -106,7 +133,7 @@ func parseEndpoint(url, defaultScheme string) string {
 	}
 	scheme, host, digits := parts[1], strings.Trim(parts[2], "[]"), parts[3]
 	if digits == "" {
-		digits = map[string]string{"http": "80", "https": "443"}[scheme]
+		digits = defaultPorts[scheme]
 	}
 	port, err := strconv.ParseUint(digits, 10, 16)
 	if err != nil || port == 0 {
@@ -119,6 +146,12 @@ func parseEndpoint(url, defaultScheme string) string {
 }
 
 func isHTTPS(endpoint string) bool { return strings.HasPrefix(endpoint, "https:") }
+
+// hostField leaves out the scheme's default port, with which a proxy's rules for the host would not match.
+func hostField(endpoint string) string {
+	scheme, address, _ := strings.Cut(endpoint, "://")
+	return strings.TrimSuffix(address, ":"+defaultPorts[scheme])
+}
 
 func indexOf(texts []string, wanted string) int {
 	for position, text := range texts {

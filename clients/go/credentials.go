@@ -2,12 +2,10 @@ package vikdb
 
 import (
 	"bytes"
-	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"io"
-	"net"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -52,118 +50,86 @@ func (f secretFile) read() ([]byte, error) {
 
 var lineStart = regexp.MustCompile(`(?m)^[\x{feff} \t]+`)
 
-type token struct {
-	file secretFile
-	text atomic.Pointer[string]
-}
-
-var tokenPattern = regexp.MustCompile(`^[!-~]+$`)
-
-func newToken(config Config) (*token, error) {
-	t := &token{file: newSecretFile("TokenFile (VIKDB_TOKEN_FILE)", config.TokenFile)}
-	t.text.Store(new(string))
-	switch {
-	case config.Token != "" && config.TokenFile != "":
-		return nil, invalid("set only one of Token (VIKDB_TOKEN) and TokenFile (VIKDB_TOKEN_FILE)")
-	case config.Token != "":
-		return t, t.set(config.Token)
-	case config.TokenFile != "":
-		return t, t.load()
-	}
-	return t, nil
-}
-
-func (t *token) set(text string) error {
-	if text = trim(text); !tokenPattern.MatchString(text) {
-		return invalid("the token must be one line of printable ASCII without spaces, such as NAME.SECRET")
-	}
-	t.text.Store(&text)
-	return nil
-}
-
-func (t *token) load() error {
-	data, err := t.file.read()
-	if err != nil {
-		return err
-	}
-	return t.set(string(data))
-}
-
-// replace reads the file again, in case the token was rotated. It reports whether there is another token to try.
-func (t *token) replace(rejected string) bool {
-	return t.file.path != "" && t.file.canBeReread() && t.load() == nil && *t.text.Load() != rejected
-}
-
-// dialer opens connections, with TLS settings that follow their files.
-type dialer struct {
-	net.Dialer
+// tlsSource has TLS settings that follow their files.
+type tlsSource struct {
 	ca, cert, key secretFile
+	isFixed       bool
 	settings      atomic.Pointer[tls.Config]
 	warning       *warning
 }
 
-func newDialer(config Config, warning *warning) (*dialer, error) {
+func newTLSSource(config Config, warning *warning) (*tlsSource, error) {
 	if (config.CertFile == "") != (config.KeyFile == "") {
 		return nil, invalid("set both CertFile (VIKDB_TLS_CERT_FILE) and KeyFile (VIKDB_TLS_KEY_FILE), or neither")
 	}
-	d := &dialer{
+	s := &tlsSource{
 		ca:      newSecretFile("CAFile (VIKDB_TLS_CA_FILE)", config.CAFile),
 		cert:    newSecretFile("CertFile (VIKDB_TLS_CERT_FILE)", config.CertFile),
 		key:     newSecretFile("KeyFile (VIKDB_TLS_KEY_FILE)", config.KeyFile),
+		isFixed: config.TLS != nil,
 		warning: warning,
 	}
-	// Newer versions of net/http go on dialling after their request has ended.
-	d.Timeout = config.Timeout
-	return d, d.load()
+	if s.isFixed {
+		s.settings.Store(config.TLS.Clone())
+		return s, nil
+	}
+	return s, s.load()
 }
 
-func (d *dialer) load() error {
+func (s *tlsSource) load() error {
 	settings := &tls.Config{MinVersion: tls.VersionTLS12}
-	if d.ca.path != "" {
-		authorities, err := d.ca.read()
+	if s.ca.path != "" {
+		authorities, err := s.ca.read()
 		if err != nil {
 			return err
 		}
 		settings.RootCAs = x509.NewCertPool()
 		if !settings.RootCAs.AppendCertsFromPEM(authorities) {
-			return invalid("%s must contain certificates in PEM format", d.ca.path)
+			return invalid("%s must contain certificates in PEM format", s.ca.path)
 		}
 	}
-	if d.cert.path != "" {
-		identity, err := d.readIdentity()
+	if s.cert.path != "" {
+		identity, err := s.readIdentity()
 		if err != nil {
 			return err
 		}
 		settings.Certificates = []tls.Certificate{identity}
 	}
-	d.settings.Store(settings)
+	s.settings.Store(settings)
 	return nil
 }
 
-func (d *dialer) readIdentity() (identity tls.Certificate, err error) {
-	cert, err := d.cert.read()
+func (s *tlsSource) readIdentity() (identity tls.Certificate, err error) {
+	cert, err := s.cert.read()
 	if err != nil {
 		return identity, err
 	}
-	key, err := d.key.read()
+	key, err := s.key.read()
 	if err != nil {
 		return identity, err
 	}
 	if identity, err = tls.X509KeyPair(cert, key); err != nil {
 		err = invalid("%s and %s must be a certificate and its unencrypted key, in PEM format: %s",
-			d.cert.path, d.key.path, strings.TrimPrefix(err.Error(), "tls: "))
+			s.cert.path, s.key.path, strings.TrimPrefix(err.Error(), "tls: "))
 	}
 	return identity, err
 }
 
-func (d *dialer) dialTLS(ctx context.Context, network, address string) (net.Conn, error) {
-	if d.ca.canBeReread() && d.cert.canBeReread() && d.key.canBeReread() {
+// forHost returns the settings for a new connection.
+func (s *tlsSource) forHost(host string) *tls.Config {
+	if !s.isFixed && s.ca.canBeReread() && s.cert.canBeReread() && s.key.canBeReread() {
 		// A file may be half written, or the key may not have followed its certificate yet.
-		if err := d.load(); err != nil {
-			d.warning.log(err)
+		if err := s.load(); err != nil {
+			s.warning.log(err)
 		} else {
-			d.warning.reset()
+			s.warning.reset()
 		}
 	}
-	return (&tls.Dialer{NetDialer: &d.Dialer, Config: d.settings.Load()}).DialContext(ctx, network, address)
+	settings := s.settings.Load().Clone()
+	if settings.ServerName == "" {
+		settings.ServerName = host
+	}
+	// The caller's settings may offer HTTP/2, which this client does not speak.
+	settings.NextProtos = nil
+	return settings
 }

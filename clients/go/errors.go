@@ -10,12 +10,18 @@ type Error struct {
 	// Code is a code of the HTTP API, or one of the client's own.
 	Code    string
 	Message string
+	// Key is set if the call was about one key.
+	Key string
+	// Replayed says that this is the result of an earlier attempt with the same idempotency key.
+	Replayed bool
 	// MayBeApplied is true for a write that may have taken effect, or may still do so. Otherwise it never will.
 	MayBeApplied bool
 	// After ErrConditionFailed, these are the key's current version and lease. The version of a missing key is 0.
 	Version, Lease uint64
 
 	cause error
+	// Set if the call was cancelled because its context is that of a lock or lease that was lost.
+	loss *Error
 	// Whether the node may be answering about what an earlier attempt of the same call has done.
 	followsOpenAttempt bool
 }
@@ -50,21 +56,29 @@ func invalid(format string, arguments ...any) error {
 }
 
 func (e *Error) Error() string {
-	if e.MayBeApplied {
-		return "vikdb: " + e.Message + "; the write may have taken effect, or may still do so"
+	text := "vikdb: " + e.Message
+	if e.Key != "" {
+		text = fmt.Sprintf("vikdb: key %.200q: %s", e.Key, e.Message)
 	}
-	return "vikdb: " + e.Message
+	if e.Replayed {
+		text += "; this is a replay of the first attempt with this idempotency key"
+	}
+	if e.MayBeApplied {
+		text += "; the write may have taken effect, or may still do so"
+	}
+	return text
 }
 
-// Is reports whether the target has the same code, or is ErrOutcomeUnknown and that applies.
+// Is reports whether the target has the same code, or is ErrOutcomeUnknown and that applies. A call that was
+// cancelled by the loss of a lock or lease also matches ErrLost.
 func (e *Error) Is(target error) bool {
 	if other, ok := target.(*Error); ok {
-		return other.Code == e.Code
+		return other.Code == e.Code || e.loss != nil && other.Code == e.loss.Code
 	}
 	return target == ErrOutcomeUnknown && e.MayBeApplied
 }
 
-// Unwrap returns the context's error if that has ended the call.
+// Unwrap returns the error of the context or of TokenFunc, if that has ended the call.
 func (e *Error) Unwrap() error { return e.cause }
 
 // isTemporary reports whether the cause may go away by itself. A proxy can say anything while it reloads.

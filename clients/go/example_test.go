@@ -83,14 +83,24 @@ func ExampleClient_Txn_jobQueue() {
 			continue
 		}
 		fmt.Printf("%s\n", job.Value)
-		must(db.Txn(ctx, vikdb.Txn{
-			If:   []vikdb.Condition{vikdb.VersionIs(claim, vikdb.Equal, claimed.Version)},
+		if string(job.Value) == "mail" {
+			must(db.Put(ctx, job.Key, []byte("mail again")))
+		}
+		// A job that was stored again during the work stays in the queue.
+		isClaimed := vikdb.VersionIs(claim, vikdb.Equal, claimed.Version)
+		done := must(db.Txn(ctx, vikdb.Txn{
+			If:   []vikdb.Condition{isClaimed, vikdb.VersionIs(job.Key, vikdb.Equal, job.Version)},
 			Then: []vikdb.Op{vikdb.OpDelete(job.Key), vikdb.OpDelete(claim)},
 		}))
+		if !done.Succeeded {
+			must(db.Txn(ctx, vikdb.Txn{If: []vikdb.Condition{isClaimed}, Then: []vikdb.Op{vikdb.OpDelete(claim)}}))
+		}
 	}
+	fmt.Println(must(db.Count(ctx, vikdb.Range{Prefix: "jobs/"})), "left")
 	// Output:
 	// resize
 	// mail
+	// 1 left
 }
 
 func ExampleClient_WatchPrefix() {

@@ -29,6 +29,8 @@ func (i *item) entry(key string) Entry {
 	return entry
 }
 
+func (e Entry) isPermanent() bool { return e.Version != 0 && e.Lease == 0 && !e.HasTTL }
+
 // Get reads a key, or fails with ErrKeyNotFound. It takes the options At and Stale.
 func (c *Client) Get(ctx context.Context, key string, opts ...Option) (Entry, error) {
 	o, err := collect(opts, "At", "Stale")
@@ -54,7 +56,7 @@ func (c *Client) find(ctx context.Context, key string) (Entry, error) {
 // Put stores a value, and returns the key's new version. It takes one of TTL, WithLease and KeepTTL, one of IfVersion,
 // IfAbsent and IfExists, and IdempotencyKey.
 func (c *Client) Put(ctx context.Context, key string, value []byte, opts ...Option) (uint64, error) {
-	o, err := collect(opts, "expiry", "condition", "IdempotencyKey")
+	o, err := collect(opts, "expiry", "condition", "IdempotencyKey", "OnReplay")
 	if err != nil {
 		return 0, err
 	}
@@ -68,7 +70,7 @@ func (c *Client) Put(ctx context.Context, key string, value []byte, opts ...Opti
 // PutMany stores up to 1,000 keys atomically, and returns the version that they all get. It costs the nodes less than
 // a transaction does. It takes the options TTL and IdempotencyKey.
 func (c *Client) PutMany(ctx context.Context, pairs []Pair, opts ...Option) (uint64, error) {
-	o, err := collect(opts, "TTL", "IdempotencyKey")
+	o, err := collect(opts, "TTL", "IdempotencyKey", "OnReplay")
 	if err != nil {
 		return 0, err
 	}
@@ -125,7 +127,7 @@ func (c *Client) Update(ctx context.Context, key string, change func(Entry) ([]b
 // Delete removes a key, even a missing one, and returns the deletion's version. It takes a condition and
 // IdempotencyKey, as Put does.
 func (c *Client) Delete(ctx context.Context, key string, opts ...Option) (uint64, error) {
-	o, err := collect(opts, "condition", "IdempotencyKey")
+	o, err := collect(opts, "condition", "IdempotencyKey", "OnReplay")
 	if err != nil {
 		return 0, err
 	}
@@ -159,7 +161,7 @@ func errEmptyPrefix() error {
 // Increment adds to a decimal counter, and returns the sum. A missing key counts as 0, and only then does the option
 // TTL apply. It also takes IdempotencyKey.
 func (c *Client) Increment(ctx context.Context, key string, by int64, opts ...Option) (int64, error) {
-	o, err := collect(opts, "TTL", "IdempotencyKey")
+	o, err := collect(opts, "TTL", "IdempotencyKey", "OnReplay")
 	if err != nil {
 		return 0, err
 	}
@@ -182,6 +184,7 @@ func (c *Client) Touch(ctx context.Context, key string, version uint64, ttl time
 func (o options) write(method, target string, body any) request {
 	return request{
 		method: method, target: target, body: body, header: o.header, isWrite: true, idempotencyKey: o.idempotencyKey,
+		onReplay: o.onReplay,
 	}
 }
 
@@ -190,7 +193,7 @@ func (c *Client) sendForKey(ctx context.Context, key string, r request) (*reply,
 	if key == "" {
 		return nil, invalid("the key must not be empty")
 	}
-	r.target = "/kv/" + encode(key) + r.target
+	r.key, r.target = key, "/kv/"+encode(key)+r.target
 	return c.send(ctx, r)
 }
 
@@ -203,6 +206,9 @@ func versionOf(reply *reply, err error) (uint64, error) {
 
 // encode keeps the padding, without which some keys would spell the name of a route, such as "txn".
 func encode(key string) string { return base64.URLEncoding.EncodeToString([]byte(key)) }
+
+// clone is for a caller's slice that outlives the call. The result is never nil.
+func clone(bytes []byte) []byte { return append([]byte{}, bytes...) }
 
 // notNil keeps encoding/json from writing null, which would mean that the field is left out.
 func notNil(bytes []byte) []byte {

@@ -16,7 +16,7 @@ const (
 	giveUpAt int64 = 79
 )
 
-// Enough to get past a frozen node. A lease that is not revoked expires.
+// Enough to get past a frozen node.
 const revocationTime time.Duration = 5 * time.Second
 
 // Lease is renewed in the background until it is released. Its keys are deleted when it ends.
@@ -27,11 +27,12 @@ type Lease struct {
 	ctx    context.Context
 	cancel context.CancelFunc
 
-	// It is held for a whole release, and guards the next two.
+	// It is held for a whole release, and guards the next three.
 	releasing sync.Mutex
 	// Whether a release has found the lease gone, or has revoked it.
 	isGone            bool
 	lossBeforeRelease error
+	retries           sync.Once
 
 	mutex sync.Mutex
 	// When the last successful renewal was sent.
@@ -71,20 +72,38 @@ func (l *Lease) ID() uint64 { return l.id }
 
 // Context is cancelled when the lease is lost or released, and before it can expire. In a process that has just been
 // paused, only its own Err is right at once, since that looks at the clock. Done and derived contexts follow shortly.
-func (l *Lease) Context() context.Context { return leaseContext{l.ctx, l, l.cancel} }
+func (l *Lease) Context() context.Context { return leaseContext{l.ctx, l.Err, l.cancel} }
 
 // leaseContext does not wait for another goroutine to notice that its lease has ended.
 type leaseContext struct {
 	context.Context
-	lease  *Lease
+	// The Err of its lease or lock.
+	end    func() error
 	cancel context.CancelFunc
 }
 
+type lossKey struct{}
+
 func (c leaseContext) Err() error {
-	if c.lease.Err() != nil {
+	if c.end() != nil {
 		c.cancel()
 	}
 	return c.Context.Err()
+}
+
+func (c leaseContext) Value(key any) any {
+	if key == (lossKey{}) {
+		if err := c.end(); errors.Is(err, ErrLost) {
+			return err
+		}
+	}
+	return c.Context.Value(key)
+}
+
+// lossOf returns nil unless the context comes from a lease or lock that was lost.
+func lossOf(ctx context.Context) *Error {
+	loss, _ := ctx.Value(lossKey{}).(*Error)
+	return loss
 }
 
 // Err is nil while the lease is certain to be valid. After a loss it is ErrLost, with the reason.
@@ -110,7 +129,7 @@ func (l *Lease) Err() error {
 // Release cancels the lease's context, and deletes its keys. It returns ErrLost if the lease was lost before.
 //
 // It takes no context, so that it still works after yours has ended, and it tries for at most five seconds.
-// After a failure you can call it again.
+// After an outage the client keeps trying in the background, until it is closed. You can also call it again.
 func (l *Lease) Release() error {
 	return l.release(revocationTime, nil)
 }
@@ -136,10 +155,10 @@ func (l *Lease) release(timeout time.Duration, check func() error) error {
 	} else if end != nil && !errors.Is(end, errReleased) {
 		l.lossBeforeRelease = end
 	}
-	_, err := l.client.send(context.Background(), request{
-		method: http.MethodDelete, target: "/lease/" + decimal(l.id), isWrite: true, pool: l.client.upkeep,
-		timeout: timeout,
-	})
+	err := l.revoke(context.Background(), timeout)
+	if isTemporary(err) {
+		l.retries.Do(func() { l.client.spawn(l.revokeEventually) })
+	}
 	if failure := (*Error)(nil); errors.Is(err, ErrLeaseNotFound) && errors.As(err, &failure) {
 		err = nil
 		if !failure.followsOpenAttempt {
@@ -151,6 +170,25 @@ func (l *Lease) release(timeout time.Duration, check func() error) error {
 		return l.lossBeforeRelease
 	}
 	return err
+}
+
+func (l *Lease) revoke(ctx context.Context, timeout time.Duration) error {
+	_, err := l.client.send(ctx, request{
+		method: http.MethodDelete, target: "/lease/" + decimal(l.id), isWrite: true, pool: l.client.upkeep,
+		timeout: timeout,
+	})
+	return err
+}
+
+// revokeEventually spares others the wait for its expiry, which begins anew when the cluster has a leader again. Leases
+// take turns, so that an outage costs one request at a time.
+func (l *Lease) revokeEventually() {
+	ctx := l.client.lifetime
+	l.client.lateRelease <- struct{}{}
+	defer func() { <-l.client.lateRelease }()
+	for pauses := (backoff{}); isTemporary(l.revoke(ctx, revocationTime)); {
+		sleep(ctx, pauses.next())
+	}
 }
 
 func (l *Lease) loss(reason string) error {

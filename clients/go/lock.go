@@ -31,33 +31,34 @@ const (
 	withdrawalTime time.Duration = time.Second
 )
 
-var errKeyChanged error = newError("lost", "its key was changed or deleted")
+var (
+	errKeyChanged   error = newError("lost", "its key was changed or deleted")
+	errPermanentKey error = errors.New("the key has no lease or time to live, so it stays locked until it is deleted")
+)
 
 // Lock waits for a lock until the context ends. Waiters get it in order of arrival. The context limits only the wait.
 //
 // Once a node has responded to this client, the wait outlasts outages. The token must allow reading and writing name.
-func (c *Client) Lock(ctx context.Context, name string, options LockOptions) (*Lock, error) {
+func (c *Client) Lock(ctx context.Context, name string, options LockOptions) (lock *Lock, err error) {
 	warning := c.warning("still waiting for the lock %q after an error", name)
-	for pauses := (backoff{}); ; {
-		lock, err := c.compete(ctx, name, options, func(ctx context.Context, w *waiter) (Entry, error) {
+	permanence := c.warning("waiting for the lock %q", name)
+	err = c.outlastOutages(ctx, warning, func() (err error) {
+		lock, err = c.compete(ctx, name, options, func(ctx context.Context, w *waiter) (Entry, error) {
+			w.permanence = permanence
 			return w.acquire(ctx, warning)
 		})
-		if err == nil || ctx.Err() != nil {
-			return lock, err
-		}
-		if !errors.Is(err, ErrLost) && !errors.Is(err, ErrLeaseNotFound) && !(isTemporary(err) && c.hasContact.Load()) {
-			return nil, err
-		}
-		warning.log(err)
-		sleep(ctx, pauses.next())
-	}
+		return err
+	})
+	return lock, err
 }
 
 // TryLock is like Lock, but fails with ErrLockHeld instead of waiting.
 func (c *Client) TryLock(ctx context.Context, name string, options LockOptions) (*Lock, error) {
 	return c.compete(ctx, name, options, func(ctx context.Context, w *waiter) (Entry, error) {
 		holder, err := w.take(ctx)
-		if err == nil && holder.Lease != w.lease {
+		if err == nil && holder.isPermanent() {
+			err = &Error{Code: "lock_held", Key: name, Message: errPermanentKey.Error()}
+		} else if err == nil && holder.Lease != w.lease {
 			err = newError("lock_held", "someone else holds the lock %q", name)
 		}
 		return holder, err
@@ -115,7 +116,7 @@ func (l *Lock) Fence() uint64 { return l.key.Version }
 func (l *Lock) IsHeld() Condition { return VersionIs(l.key.Key, Equal, l.key.Version) }
 
 // Context is that of the lock's Lease. A lock is also lost if its key is changed or deleted, or may no longer be read.
-func (l *Lock) Context() context.Context { return l.lease.Context() }
+func (l *Lock) Context() context.Context { return leaseContext{l.lease.ctx, l.Err, l.lease.cancel} }
 
 // Err is nil while the lock is held. After a loss it is ErrLost, with the reason.
 func (l *Lock) Err() error { return l.explain(l.lease.Err()) }
@@ -169,6 +170,9 @@ func (l *Lock) guardKey(p poller) {
 func (c *Client) Lead(
 	ctx context.Context, name string, options LockOptions, work func(context.Context, *Lock) error,
 ) error {
+	if options.Value != nil {
+		options.Value = clone(options.Value)
+	}
 	for {
 		lock, err := c.Lock(ctx, name, options)
 		if err != nil {
@@ -192,5 +196,5 @@ func (l *Lock) runAndRelease(ctx context.Context, work func(context.Context, *Lo
 	leading, stop := l.lease.client.join(ctx, l.lease.ctx)
 	defer stop()
 	defer func() { release = l.Release() }()
-	return work(leaseContext{leading, l.lease, stop}, l), nil
+	return work(leaseContext{leading, l.Err, stop}, l), nil
 }

@@ -13,6 +13,7 @@ import (
 type Mirror struct {
 	stop context.CancelFunc
 	done chan struct{}
+	lag  *warning
 
 	mutex   sync.Mutex
 	entries map[string]Entry
@@ -20,16 +21,20 @@ type Mirror struct {
 	snapshot  map[string]Entry
 	changed   chan struct{}
 	heardFrom time.Time
+	version   uint64
+	// It is closed when the version changes, and is nil while nobody waits for that.
+	advanced chan struct{}
 }
 
-// Mirror waits for the first complete state of a prefix. The context limits only that wait.
+// Mirror waits for the first complete state of a prefix. The context limits only that wait. Once a node has
+// responded to this client, the wait outlasts outages.
 func (c *Client) Mirror(ctx context.Context, prefix string) (*Mirror, error) {
 	lifetime, stop := context.WithCancel(c.lifetime)
 	first := make(chan struct{})
 	m := &Mirror{stop: stop, done: make(chan struct{}), changed: first}
 	w := c.newWatch("prefix", prefix, WatchOptions{InitialState: true}, m.apply)
 	w.noteProgress = m.noteProgress
-	w.isPersistent = true
+	w.isPersistent, m.lag = true, w.warning
 	var err error
 	c.spawn(func() {
 		defer close(m.done)
@@ -76,6 +81,41 @@ func (m *Mirror) Age() time.Duration {
 	return time.Since(m.heardFrom)
 }
 
+// Err is nil while the mirror follows the cluster. Otherwise it is the cause, such as an outage or a rejected token.
+func (m *Mirror) Err() error {
+	select {
+	case <-m.done:
+		return errMirrorClosed
+	default:
+		return m.lag.err()
+	}
+}
+
+var errMirrorClosed error = newError("closed", "the mirror or its client is closed")
+
+// WaitFor returns once the mirror shows the write with this version, and all before it. That may take a second longer
+// if the write changed none of the mirror's keys.
+func (m *Mirror) WaitFor(ctx context.Context, version uint64) error {
+	for {
+		m.mutex.Lock()
+		if m.advanced == nil {
+			m.advanced = make(chan struct{})
+		}
+		isReached, advanced := m.version >= version, m.advanced
+		m.mutex.Unlock()
+		if isReached {
+			return nil
+		}
+		select {
+		case <-advanced:
+		case <-m.done:
+			return errMirrorClosed
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
 // Done is closed when the mirror or its client has been closed, after which nothing changes.
 func (m *Mirror) Done() <-chan struct{} { return m.done }
 
@@ -104,8 +144,12 @@ func (m *Mirror) apply(event Event) error {
 	return nil
 }
 
-func (m *Mirror) noteProgress() {
+func (m *Mirror) noteProgress(position Position) {
 	m.mutex.Lock()
 	defer m.mutex.Unlock()
-	m.heardFrom = time.Now()
+	m.heardFrom, m.version = time.Now(), position.Version
+	if m.advanced != nil {
+		close(m.advanced)
+		m.advanced = nil
+	}
 }

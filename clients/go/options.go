@@ -19,6 +19,7 @@ type options struct {
 	expiry
 	header         http.Header
 	idempotencyKey string
+	onReplay       func()
 	at             string
 	isStale        bool
 }
@@ -74,6 +75,12 @@ func IdempotencyKey(key string) Option {
 		option.err = invalid("an idempotency key must be printable ASCII, such as a UUID")
 	}
 	return option
+}
+
+// OnReplay goes with IdempotencyKey. Its function is called before the write returns, if the result is that of an
+// earlier attempt with the key. Errors have the field Replayed instead.
+func OnReplay(report func()) Option {
+	return Option{"OnReplay", "report", func(o *options) { o.onReplay = report }, nil}
 }
 
 // At reads the state after the write with this version. It fails with ErrGone if no node's history reaches that far.

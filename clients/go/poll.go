@@ -27,7 +27,7 @@ func (l *Lease) poller() poller {
 func (p poller) poll(ctx context.Context, known Entry, wait time.Duration) (Entry, error) {
 	r := request{method: http.MethodGet, target: "?" + options{}.query(), silence: p.silence}
 	if p.takeSlot() {
-		defer func() { <-p.pool.places }()
+		defer p.pool.leave()
 		r.target += "&wait=" + decimal(uint64(wait/time.Second))
 		r.header = http.Header{"If-None-Match": {entityTag(known.Version)}}
 		r.pollTime, r.pool = wait, &pool{transports: p.pool.transports}

@@ -29,6 +29,7 @@ type waiter struct {
 	isQueueRejected bool
 	// If the key may already be this lease's, those ahead may be waiting for this client.
 	mayHoldLock bool
+	permanence  *warning
 }
 
 func newWaiter(c *Client, lock string, value, identity []byte, lease uint64) *waiter {
@@ -66,6 +67,7 @@ func (w *waiter) step(ctx context.Context) (Entry, error) {
 	if err != nil || holder.Lease == w.lease {
 		return holder, err
 	}
+	w.noteHolder(holder)
 	if !w.hasJoined && !w.isQueueRejected {
 		return holder, w.unlessRejected(ctx, w.join(ctx))
 	}
@@ -73,6 +75,13 @@ func (w *waiter) step(ctx context.Context) (Entry, error) {
 		current, err = w.poll(ctx, holder, pollTime)
 	}
 	return holder, err
+}
+
+// noteHolder warns of data that happens to have the lock's name, because that wait would never end.
+func (w *waiter) noteHolder(holder Entry) {
+	if holder.isPermanent() {
+		w.permanence.log(errPermanentKey)
+	}
 }
 
 // poll looks often enough, even without a connection of its own, that the others do not take this waiter for dead.
@@ -133,7 +142,7 @@ func (w *waiter) evictStalledWaiters(ctx context.Context) error {
 	// A machine may have died with many waiters.
 	for count := 1; ; count = least(2*count, maxEvictions) {
 		holder, err := w.client.find(ctx, w.lock)
-		if err != nil || holder.Version != 0 {
+		if w.noteHolder(holder); err != nil || holder.Version != 0 {
 			return err
 		}
 		tickets, err := w.ticketsAhead(ctx, count, false)

@@ -23,21 +23,25 @@ type Registration struct {
 	warning       *warning
 }
 
-// Register stores a key, and keeps it until Close. The context limits only the first write.
+// Register stores a key, and keeps it until Close. The context limits only the first write. Once a node has responded
+// to this client, that outlasts outages.
 //
 // It replaces a key that has a lease or a TTL, and fails with ErrConditionFailed for a permanent one. The token must
 // allow reading and writing the key.
 func (c *Client) Register(ctx context.Context, key string, value []byte, ttl time.Duration) (*Registration, error) {
-	lease, err := c.NewLease(ctx, ttl)
-	if err != nil {
-		return nil, err
-	}
 	r := &Registration{
-		client: c, key: key, value: append([]byte{}, value...), done: make(chan struct{}), lease: lease,
-		earlierLeases: map[uint64]bool{}, warning: c.warning("%q may be missing until it can be stored again", key),
+		client: c, key: key, value: clone(value), done: make(chan struct{}), earlierLeases: map[uint64]bool{},
+		warning: c.warning("%q may be missing until it can be stored again", key),
 	}
-	if err := r.storeFirst(ctx); err != nil {
-		_ = lease.release(withdrawalTime, nil)
+	if err := c.outlastOutages(ctx, c.warning("still waiting to register %q after an error", key), func() (err error) {
+		if r.lease, err = c.NewLease(ctx, ttl); err != nil {
+			return err
+		}
+		if err = r.storeFirst(ctx); err != nil {
+			_ = r.lease.release(withdrawalTime, nil)
+		}
+		return err
+	}); err != nil {
 		return nil, err
 	}
 	lifetime, stop := context.WithCancel(c.lifetime)
@@ -46,7 +50,17 @@ func (c *Client) Register(ctx context.Context, key string, value []byte, ttl tim
 	return r, nil
 }
 
-// Close removes the key, unless someone else has overwritten it. It tries for at most five seconds.
+// Err is nil while the key is being kept. Otherwise it is the reason why the key may be missing.
+func (r *Registration) Err() error {
+	select {
+	case <-r.done:
+		return newError("closed", "the registration or its client is closed")
+	default:
+		return r.warning.err()
+	}
+}
+
+// Close removes the key, unless someone else has overwritten it. It tries as Lease.Release does.
 func (r *Registration) Close() error {
 	r.stop()
 	<-r.done
@@ -63,7 +77,7 @@ func (r *Registration) storeFirst(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if current.Version != 0 && current.Lease == 0 && !current.HasTTL {
+		if current.isPermanent() {
 			err := newError("precondition_failed", "%q is a permanent key, which a registration would overwrite and "+
 				"later delete: choose another key, or delete this one first", r.key)
 			err.Version = current.Version

@@ -1,15 +1,8 @@
 package vikdb
 
 import (
-	"bytes"
-	"context"
-	"encoding/json"
-	"errors"
-	"io"
 	"net/http"
-	"net/http/httptrace"
 	"strings"
-	"sync/atomic"
 	"time"
 )
 
@@ -25,8 +18,11 @@ type request struct {
 	body           any
 	header         http.Header
 	isWrite        bool
-	// The caller's own. Without one, the client chooses one for each write of keys.
+	// For errors, if the request is about one key.
+	key string
+	// Unless the caller has chosen one, the client does for each write of keys.
 	idempotencyKey string
+	onReplay       func()
 	// Whether another node may still have what one has discarded.
 	readsPast bool
 	// Whether the body of a successful response has no end.
@@ -54,6 +50,7 @@ type reply struct {
 	Index     uint64     `json:"index"`
 	Oldest    uint64     `json:"oldest"`
 	ID        uint64     `json:"id"`
+	Count     int64      `json:"count"`
 	NextPath  string     `json:"next_path"`
 	Items     []item     `json:"items"`
 	Results   []item     `json:"results"`
@@ -65,6 +62,7 @@ type reply struct {
 	status int
 	header http.Header
 	route  *route
+	token  string
 	// The open body of a stream, which the caller must close.
 	stream *guardedBody
 }
@@ -85,103 +83,4 @@ type item struct {
 	Reason    string `json:"reason"`
 	Time      string `json:"time"`
 	Token     string `json:"token"`
-}
-
-// attempt is one exchange with one node.
-type attempt struct {
-	*request
-	route *route
-	// The request's own, with the parameters and headers for this attempt.
-	url    string
-	header http.Header
-	body   []byte
-	// How long the node may be silent at a time, and when the attempt ends in any case.
-	silence  time.Duration
-	deadline time.Time
-	// Whether there was a connection, so that the node may have got the request.
-	wasSent atomic.Bool
-}
-
-var errSilent = errors.New("no response in time")
-
-func (a *attempt) run(ctx context.Context) (*reply, error) {
-	ctx, cancel := context.WithCancel(ctx)
-	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
-		GotConn: func(httptrace.GotConnInfo) { a.wasSent.Store(true) },
-	})
-	outgoing, err := http.NewRequestWithContext(ctx, a.method, a.url, bytes.NewReader(a.body))
-	if err != nil {
-		cancel()
-		return nil, err
-	}
-	outgoing.Header = a.header
-	body := &guardedBody{silence: a.silence, deadline: a.deadline, cancel: cancel}
-	body.timer = time.AfterFunc(body.patience(), body.giveUp)
-	response, err := a.pool.transports[a.route.position].RoundTrip(outgoing)
-	body.timer.Stop()
-	if err != nil {
-		cancel()
-		return nil, body.explain(err)
-	}
-	body.source = response.Body
-	result := &reply{status: response.StatusCode, header: response.Header, route: a.route}
-	if a.isStream && result.status == http.StatusOK {
-		body.deadline = time.Time{}
-		result.stream = body
-		return result, nil
-	}
-	defer body.Close()
-	text, err := io.ReadAll(io.LimitReader(body, int64(maxResponseBytes)))
-	if err != nil {
-		return nil, err
-	}
-	if json.Unmarshal(text, result) != nil || !result.isFromNode() {
-		// A foreign body is not quoted, because it may repeat the request's token.
-		result = &reply{status: result.status, header: result.header, route: a.route}
-		if bytes.HasPrefix(text, []byte("this port speaks HTTPS")) {
-			result.Error = "the node expects TLS: write https://"
-		}
-	}
-	return result, nil
-}
-
-// guardedBody is a response's body that fails when its node falls silent. Time between reads does not count.
-type guardedBody struct {
-	source   io.ReadCloser
-	silence  time.Duration
-	deadline time.Time
-	timer    *time.Timer
-	cancel   context.CancelFunc
-	isSilent atomic.Bool
-}
-
-func (b *guardedBody) Read(buffer []byte) (int, error) {
-	b.timer.Reset(b.patience())
-	count, err := b.source.Read(buffer)
-	b.timer.Stop()
-	return count, b.explain(err)
-}
-
-func (b *guardedBody) Close() {
-	b.source.Close()
-	b.cancel()
-}
-
-func (b *guardedBody) patience() time.Duration {
-	if b.deadline.IsZero() {
-		return b.silence
-	}
-	return least(b.silence, time.Until(b.deadline))
-}
-
-func (b *guardedBody) giveUp() {
-	b.isSilent.Store(true)
-	b.cancel()
-}
-
-func (b *guardedBody) explain(err error) error {
-	if err != nil && err != io.EOF && b.isSilent.Load() {
-		return errSilent
-	}
-	return err
 }

@@ -15,11 +15,8 @@ import (
 const (
 	maxSilence time.Duration = 3 * time.Second
 	// However short the timeout, a node is not given up for another sooner than this.
-	minSilence time.Duration = 500 * time.Millisecond
-	// A node that was silent this long before a cancellation is not tried first next time. Otherwise a caller with
-	// short deadlines of its own would never get past a frozen node.
-	suspiciousSilence time.Duration = 100 * time.Millisecond
-	forwardingTime    time.Duration = time.Minute
+	minSilence     time.Duration = 500 * time.Millisecond
+	forwardingTime time.Duration = time.Minute
 	// How often to connect again at once, to reach another node behind a load balancer. If that picks at random, it
 	// misses one of three nodes twice in a million searches.
 	maxRedials int = 32
@@ -35,8 +32,7 @@ type call struct {
 	deadline    time.Time
 	// It is nil until the first attempt has its turn, because those ahead may find a failed node.
 	route *route
-	// The idempotency key of all attempts, and its slot unless the caller chose the key.
-	key     string
+	// That of the idempotency key, unless the caller chose the key.
 	slot    *slot
 	backoff backoff
 	pause   time.Duration
@@ -55,6 +51,20 @@ type call struct {
 
 // send returns a successful response, or an *Error.
 func (c *Client) send(ctx context.Context, r request) (*reply, error) {
+	result, err := c.retry(ctx, r)
+	if err == nil {
+		if result.Replayed && r.onReplay != nil {
+			r.onReplay()
+		}
+		return result, nil
+	}
+	if failure := (*Error)(nil); errors.As(err, &failure) {
+		failure.Key = r.key
+	}
+	return nil, err
+}
+
+func (c *Client) retry(ctx context.Context, r request) (*reply, error) {
 	if r.timeout == 0 {
 		r.timeout = c.timeout
 	}
@@ -68,7 +78,7 @@ func (c *Client) send(ctx context.Context, r request) (*reply, error) {
 		r.pool = c.calls
 	}
 	k := &call{
-		client: c, request: r, key: r.idempotencyKey, deadline: time.Now().Add(r.timeout + r.pollTime),
+		client: c, request: r, deadline: time.Now().Add(r.timeout + r.pollTime),
 		tried: map[int]bool{}, gone: map[int]bool{}, reason: "timed out before the request was sent",
 	}
 	if r.body != nil {
@@ -133,31 +143,34 @@ func (k *call) try(ctx context.Context) (*reply, error) {
 	if k.route == nil {
 		k.route = k.client.route.Load()
 	}
-	if k.key == "" && k.writesKeys() {
+	if k.idempotencyKey == "" && k.writesKeys() {
 		k.slot = k.client.slots.take()
-		k.key = k.slot.nextKey()
+		k.idempotencyKey = k.slot.nextKey()
 	}
-	token, began := *k.client.token.text.Load(), time.Now()
-	if !k.mayBeApplied {
-		k.openSince = began
-	}
-	attempt := k.nextAttempt(token)
-	reply, err := attempt.run(ctx)
-	if k.pool.places != nil {
-		<-k.pool.places
-	}
+	token, err := k.client.token.current(ctx, k.deadline)
 	if err != nil {
-		return nil, k.fail(ctx, err, attempt.wasSent.Load(), time.Since(began))
+		k.pool.leave()
+		message := "TokenFunc has failed: " + err.Error()
+		return nil, &Error{Code: "unauthorized", Message: message, MayBeApplied: k.mayBeApplied, cause: err}
 	}
-	if reply.isFromNode() || reply.stream != nil {
+	reply, err := k.exchange(ctx, k.nextAttempt(token))
+	k.pool.leave()
+	if reply == nil {
+		return nil, err
+	}
+	k.client.judge.noteResponse()
+	if reply.isFromNode() {
 		k.client.hasContact.Store(true)
+	}
+	if reply.token = token; reply.status == http.StatusOK {
+		k.client.token.noteAccepted(token)
 	}
 	isDenied := reply.status == http.StatusUnauthorized || reply.status == http.StatusForbidden
 	switch {
-	case reply.status == http.StatusOK && (reply.isFromNode() || k.isStream),
+	case reply.status == http.StatusOK && (reply.isFromNode() || reply.stream != nil),
 		reply.status == http.StatusNotModified && k.pollTime > 0:
 		return reply, nil
-	case isDenied && !k.hasReplacedToken && k.client.token.replace(token):
+	case isDenied && !k.hasReplacedToken && k.client.token.replace(ctx, k.deadline, token, reply.status):
 		k.hasReplacedToken = true
 		return nil, nil
 	case reply.status == http.StatusTemporaryRedirect, reply.Code == "leader_unreachable" && k.couldForward():
@@ -167,9 +180,48 @@ func (k *call) try(ctx context.Context) (*reply, error) {
 	return nil, k.reject(ctx, reply)
 }
 
+// exchange returns neither a reply nor an error if another attempt should follow.
+func (k *call) exchange(ctx context.Context, a *attempt) (result *reply, err error) {
+	began := time.Now()
+	if !k.mayBeApplied {
+		k.openSince = began
+	}
+	isAbandoned := false
+	abandon := func() {
+		limit := suspiciousSilence
+		if isAbandoned = true; ctx.Err() == nil {
+			limit, k.reason = 0, fmt.Sprintf("%s: %v", k.endpoint(), errSilent)
+		}
+		k.client.giveUp(a, began.Add(k.pollTime), limit)
+	}
+	switch isBrief := k.failures == 0 && k.deadline.Sub(began) < k.silence; {
+	case k.isStream || k.pollTime > 0 || ctx.Done() == nil && !isBrief:
+		if result, err = a.run(ctx); err != nil && ctx.Err() != nil {
+			abandon()
+		}
+	case isBrief:
+		// The timeout is no measure of the node either.
+		waiting, cancel := context.WithDeadline(ctx, k.deadline)
+		defer cancel()
+		a.deadline = time.Time{}
+		result, err = k.client.runDetached(waiting, a, abandon)
+	default:
+		result, err = k.client.runDetached(ctx, a, abandon)
+	}
+	if err == nil {
+		return result, nil
+	}
+	k.mayBeApplied = k.mayBeApplied || a.wasSent.Load() && k.isWrite
+	if isAbandoned {
+		return nil, k.finalError(ctx)
+	}
+	k.fail(err)
+	return nil, nil
+}
+
 func (k *call) nextAttempt(token string) *attempt {
 	a := &attempt{
-		request: &k.request, route: k.route, url: k.endpoint() + k.target, header: http.Header{"User-Agent": nil},
+		request: &k.request, client: k.client, route: k.route, url: k.endpoint() + k.target, header: k.route.header(),
 		body: k.encodedBody, silence: k.silence + k.pollTime, deadline: k.deadline,
 	}
 	for name, values := range k.header {
@@ -182,9 +234,8 @@ func (k *call) nextAttempt(token string) *attempt {
 	}
 	set("Content-Type", "application/json", k.body != nil)
 	set("Authorization", "Bearer "+token, token != "")
-	set("Vik-Route", k.route.label, k.route.label != "")
 	// In its canonical form, the name would let net/http repeat the request unseen, which would hide its outcome.
-	set("idempotency-key", k.key, k.key != "")
+	set("idempotency-key", k.idempotencyKey, k.idempotencyKey != "")
 	if k.writesKeys() {
 		// A single endpoint may be a load balancer.
 		k.isForwarded = len(k.client.endpoints) == 1 || time.Now().Before(*k.client.forwardUntil.Load())
@@ -194,14 +245,7 @@ func (k *call) nextAttempt(token string) *attempt {
 }
 
 // fail handles an attempt without a complete response.
-func (k *call) fail(ctx context.Context, cause error, wasSent bool, took time.Duration) error {
-	k.mayBeApplied = k.mayBeApplied || wasSent && k.isWrite
-	if ctx.Err() != nil {
-		if took >= suspiciousSilence+k.pollTime {
-			k.client.movePast(k.route)
-		}
-		return k.finalError(ctx)
-	}
+func (k *call) fail(cause error) {
 	// An attempt that the deadline cut short says less than the one before it.
 	if k.failures == 0 || time.Now().Before(k.deadline) {
 		k.reason = fmt.Sprintf("%s: %v", k.endpoint(), cause)
@@ -211,7 +255,6 @@ func (k *call) fail(ctx context.Context, cause error, wasSent bool, took time.Du
 		k.silence *= 2
 	}
 	k.moveOn()
-	return nil
 }
 
 // reject handles an error response. It returns nil if another attempt may do better.
@@ -228,8 +271,7 @@ func (k *call) reject(ctx context.Context, reply *reply) error {
 			k.rejection = err
 		}
 		if reply.status == http.StatusTooManyRequests {
-			seconds, _ := strconv.Atoi(reply.header.Get("Retry-After"))
-			k.pause = least(time.Duration(seconds)*time.Second, k.silence) + k.backoff.next()
+			k.yield(reply.header.Get("Retry-After"))
 		} else {
 			k.moveOn()
 		}
@@ -242,6 +284,19 @@ func (k *call) reject(ctx context.Context, reply *reply) error {
 	err.followsOpenAttempt = k.mayBeApplied
 	err.MayBeApplied = isOpen || k.mayBeApplied && !reply.isVerdict()
 	return err
+}
+
+// yield handles an overload. It keeps the connections, because new ones would only add to that.
+func (k *call) yield(retryAfter string) {
+	// Every other node would send a write back to this one.
+	if endpoints := len(k.client.endpoints); !k.isWrite {
+		k.route = newRoute(k.route.position+1, k.route.turn, endpoints)
+		if k.failures++; k.failures%endpoints != 0 {
+			return
+		}
+	}
+	seconds, _ := strconv.Atoi(retryAfter)
+	k.pause = least(time.Duration(seconds)*time.Second, k.silence) + k.backoff.next()
 }
 
 // searchForState continues after a node has discarded the wanted state, which another node may still have.
@@ -321,6 +376,9 @@ func (k *call) finalError(ctx context.Context) error {
 			detail = ", after " + err.Message
 		}
 		err = &Error{Code: "canceled", Message: ctx.Err().Error() + detail, cause: ctx.Err()}
+		if err.loss = lossOf(ctx); err.loss != nil {
+			err.Message = err.loss.Message + ", so the call was cancelled"
+		}
 	}
 	err.MayBeApplied = k.mayBeApplied
 	return err
@@ -347,7 +405,7 @@ func (r *reply) isVerdict() bool {
 }
 
 func (r *reply) toError(endpoint string) *Error {
-	err := &Error{Code: r.Code, Message: r.Error, Version: r.Version, Lease: r.Lease}
+	err := &Error{Code: r.Code, Message: r.Error, Version: r.Version, Lease: r.Lease, Replayed: r.Replayed}
 	if err.Message == "" {
 		err.Message = fmt.Sprintf("%s sent a response with status %d that is not VikDB's", endpoint, r.status)
 	}

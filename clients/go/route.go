@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"hash/crc32"
+	"net/http"
 	"os"
 	"strconv"
 	"time"
@@ -38,12 +39,29 @@ func newRoute(position int, turn uint32, endpoints int) *route {
 	}
 }
 
-// movePast returns the route after one that has failed. Other calls follow it, unless they have moved on already.
-func (c *Client) movePast(failed *route) *route {
-	next := newRoute(failed.position+1, failed.turn+1, len(c.endpoints))
-	if current := c.route.Load(); *current == *failed {
+// header has the fields of every request on this route.
+func (r *route) header() http.Header {
+	header := http.Header{"User-Agent": nil, "Accept-Encoding": {"identity"}}
+	if r.label != "" {
+		header["Vik-Route"] = []string{r.label}
+	}
+	return header
+}
+
+func (c *Client) isCurrent(r *route) bool { return *c.route.Load() == *r }
+
+// advance returns the route after this one. Other calls follow it, unless they have moved on already.
+func (c *Client) advance(from *route) *route {
+	next := newRoute(from.position+1, from.turn+1, len(c.endpoints))
+	if current := c.route.Load(); *current == *from {
 		c.route.CompareAndSwap(current, next)
 	}
+	return next
+}
+
+// movePast is advance for a route that has failed.
+func (c *Client) movePast(failed *route) *route {
+	next := c.advance(failed)
 	// Behind a load balancer, idle connections may lead to the same node, but a new one need not.
 	c.closeIdleConnections(failed.position)
 	return next

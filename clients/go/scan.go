@@ -3,6 +3,7 @@ package vikdb
 import (
 	"context"
 	"errors"
+	"math"
 	"net/http"
 	"strconv"
 	"time"
@@ -54,44 +55,84 @@ func (r Range) target(o options) (string, error) {
 // An access token without the right "history" can read it for only ten minutes (-watch-history). For a longer scan,
 // give it that right, or set LatestPages.
 func (c *Client) Scan(ctx context.Context, keys Range, visit func(Entry) error, opts ...Option) error {
+	_, err := c.scan(ctx, keys, visit, opts)
+	return err
+}
+
+// scan returns the version of the state that the first page has shown.
+func (c *Client) scan(ctx context.Context, keys Range, visit func(Entry) error, opts []Option) (uint64, error) {
+	count := 0
+	return c.readPages(ctx, keys, "", opts, func(page *reply) (bool, error) {
+		for _, item := range page.Items {
+			err := visit(item.entry(string(item.Key)))
+			if count++; err != nil || count == keys.Limit {
+				return false, err
+			}
+		}
+		return true, nil
+	})
+}
+
+func (c *Client) readPages(
+	ctx context.Context, keys Range, parameters string, opts []Option, visit func(*reply) (wantsMore bool, err error),
+) (version uint64, err error) {
 	o, err := collect(opts, "At", "Stale")
 	if err != nil {
-		return err
+		return 0, err
 	}
 	target, err := keys.target(o)
 	if err != nil {
-		return err
+		return 0, err
 	}
-	count := 0
-	for readsPast := o.at != ""; target != ""; readsPast = !keys.LatestPages {
-		page, err := c.send(ctx, request{method: http.MethodGet, target: target, readsPast: readsPast})
+	r := request{method: http.MethodGet, target: target + parameters, readsPast: o.at != ""}
+	for isFirst := true; ; isFirst = false {
+		page, err := c.send(ctx, r)
 		if err != nil {
-			return err
+			return 0, err
 		}
-		for _, item := range page.Items {
-			if err := visit(item.entry(string(item.Key))); err != nil {
-				return err
-			}
-			if count++; count == keys.Limit {
-				return nil
-			}
+		if isFirst {
+			version = page.Index
 		}
-		target = page.NextPath
+		if wantsMore, err := visit(page); !wantsMore || page.NextPath == "" {
+			return version, err
+		}
+		r.target, r.readsPast = page.NextPath, !keys.LatestPages
 	}
-	return nil
 }
 
 // List returns the entries that Scan visits.
 func (c *Client) List(ctx context.Context, keys Range, opts ...Option) ([]Entry, error) {
+	entries, _, err := c.ListWithPosition(ctx, keys, opts...)
+	return entries, err
+}
+
+// ListWithPosition also returns the position of the list. A watch with that as After misses no later change.
+func (c *Client) ListWithPosition(ctx context.Context, keys Range, opts ...Option) ([]Entry, *Position, error) {
 	var entries []Entry
-	err := c.Scan(ctx, keys, func(entry Entry) error {
+	version, err := c.scan(ctx, keys, func(entry Entry) error {
 		entries = append(entries, entry)
 		return nil
-	}, opts...)
+	}, opts)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	return entries, nil
+	return entries, &Position{Version: version}, nil
+}
+
+// Count returns the number of entries that Scan would visit, without fetching them.
+func (c *Client) Count(ctx context.Context, keys Range, opts ...Option) (int64, error) {
+	count, limit := int64(0), int64(keys.Limit)
+	if limit == 0 {
+		limit = math.MaxInt64
+	}
+	keys.Limit, keys.Reverse, keys.KeysOnly = least(keys.Limit, 0), false, false
+	if _, err := c.readPages(ctx, keys, "&count_only=true", opts, func(page *reply) (bool, error) {
+		count += page.Count
+		return count < limit, nil
+	}); err != nil {
+		return 0, err
+	}
+	return least(count, limit), nil
 }
 
 // Revision is a put or delete in a key's history.

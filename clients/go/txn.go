@@ -16,6 +16,8 @@ type Txn struct {
 type TxnResult struct {
 	// Succeeded says whether all conditions held.
 	Succeeded bool
+	// Replayed says that this is the result of an earlier attempt with the same idempotency key.
+	Replayed bool
 	// Version is that of the keys that it wrote or, if it only read, of the state that it saw.
 	Version uint64
 	// Results has one element for each operation of the branch that ran.
@@ -74,7 +76,7 @@ func NumberIs(key string, comparison Comparison, number int64) Condition {
 
 // ValueIs compares bytes, so "9" is greater than "49". No comparison holds for a missing key.
 func ValueIs(key string, comparison Comparison, value []byte) Condition {
-	return Condition{conditionFields{[]byte(key), "value", comparison, notNil(value)}}
+	return Condition{conditionFields{[]byte(key), "value", comparison, clone(value)}}
 }
 
 // Op is a step of a transaction.
@@ -101,7 +103,7 @@ func OpGet(key string) Op { return Op{fields: opFields{Op: "get", Key: []byte(ke
 // OpPut stores a value. It takes one of the options TTL, WithLease and KeepTTL.
 func OpPut(key string, value []byte, opts ...Option) Op {
 	o, err := collect(opts, "expiry")
-	value = notNil(value)
+	value = clone(value)
 	return Op{opFields{Op: "put", Key: []byte(key), Value: &value, expiry: o.expiry}, err}
 }
 
@@ -138,7 +140,7 @@ func OpTouch(key string, version uint64, ttl time.Duration) Op {
 // Txn runs a transaction. A condition that does not hold is not an error: check the result's Succeeded. It takes the
 // option IdempotencyKey.
 func (c *Client) Txn(ctx context.Context, txn Txn, opts ...Option) (TxnResult, error) {
-	o, err := collect(opts, "IdempotencyKey")
+	o, err := collect(opts, "IdempotencyKey", "OnReplay")
 	if err != nil {
 		return TxnResult{}, err
 	}
@@ -161,6 +163,9 @@ func (c *Client) transact(ctx context.Context, txn Txn, o options) (TxnResult, e
 			r.isWrite = r.isWrite || op.fields.Op != "get"
 		}
 	}
+	if len(txn.Then) == 1 && len(txn.If)+len(txn.Else) == 0 {
+		r.key = string(txn.Then[0].fields.Key)
+	}
 	if o.idempotencyKey != "" && !r.isWrite {
 		return TxnResult{}, invalid("leave out IdempotencyKey: this transaction writes nothing")
 	}
@@ -168,7 +173,7 @@ func (c *Client) transact(ctx context.Context, txn Txn, o options) (TxnResult, e
 	if err != nil {
 		return TxnResult{}, err
 	}
-	result, branch := TxnResult{Succeeded: reply.Succeeded, Version: reply.Version}, txn.Else
+	result, branch := TxnResult{Succeeded: reply.Succeeded, Replayed: reply.Replayed, Version: reply.Version}, txn.Else
 	if result.Succeeded {
 		branch = txn.Then
 	}
@@ -185,14 +190,15 @@ func (c *Client) transact(ctx context.Context, txn Txn, o options) (TxnResult, e
 }
 
 func (op Op) result(fields *item, isWrite bool) OpResult {
+	key := string(op.fields.Key)
 	switch {
 	case op.fields.Op != "get":
 		return OpResult{Number: fields.Number + fields.Deleted, err: invalid("only the result of OpGet has an entry")}
 	case fields.Omitted:
 		message := "the transaction ran, but the result of this get was omitted: read the key again"
-		return OpResult{err: &Error{Code: "omitted", Message: message, MayBeApplied: isWrite}}
+		return OpResult{err: &Error{Code: "omitted", Message: message, Key: key, MayBeApplied: isWrite}}
 	case fields.Value == nil:
-		return OpResult{err: ErrKeyNotFound}
+		return OpResult{err: &Error{Code: "key_not_found", Message: "the key does not exist", Key: key}}
 	}
-	return OpResult{entry: fields.entry(string(op.fields.Key))}
+	return OpResult{entry: fields.entry(key)}
 }

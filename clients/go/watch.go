@@ -43,10 +43,12 @@ type Event struct {
 
 // WatchOptions say where a watch begins. By default, that is when a node accepts it.
 type WatchOptions struct {
-	// After is the position of an event, or has the version of a recent write.
+	// After is the position of an event or a list, or has the version of a recent write.
 	After *Position
 	// InitialState begins with a reset, unless After can be used. Another comes instead of ErrGone.
 	InitialState bool
+	// OnStart is called once, before any event, when a node has accepted the watch. It misses no later write.
+	OnStart func()
 }
 
 // Watch calls handle for every change to a key, once and in order, until the context ends or handle returns an error.
@@ -82,8 +84,9 @@ type watch struct {
 	wantsState bool
 	handle     func(Event) error
 	// Called whenever the node has shown that the handler is up to date.
-	noteProgress func()
-	// Whether to keep trying after any error, once the watch has begun.
+	noteProgress func(Position)
+	onStart      func()
+	// Whether to wait out an outage before the watch has begun, and to keep trying after any error once it has.
 	isPersistent bool
 	hasBegun     bool
 	lastProgress time.Time
@@ -104,8 +107,12 @@ type watchLine struct {
 func (c *Client) newWatch(parameter, keys string, options WatchOptions, handle func(Event) error) *watch {
 	w := &watch{
 		client: c, target: "/kv/watch?progress=1&encoding=base64&" + parameter + "=" + encode(keys),
-		position: options.After, wantsState: options.InitialState, handle: handle, noteProgress: func() {},
+		wantsState: options.InitialState, handle: handle, noteProgress: func(Position) {}, onStart: options.OnStart,
 		silence: progressSilence, warning: c.warning("the watch of %q is falling behind", keys),
+	}
+	if options.After != nil {
+		after := *options.After
+		w.position = &after
 	}
 	if w.wantsState {
 		w.target += "&initial=true"
@@ -120,8 +127,10 @@ func (w *watch) run(callers context.Context) error {
 		reply, err := w.open(ctx)
 		if err == nil {
 			var isHandlers bool
-			if isHandlers, err = w.read(ctx, reply.stream); isHandlers {
+			if isHandlers, err = w.read(ctx, reply); isHandlers {
 				return err
+			} else if err == nil {
+				continue
 			}
 			if ctx.Err() == nil {
 				w.client.movePast(reply.route)
@@ -133,8 +142,7 @@ func (w *watch) run(callers context.Context) error {
 			return callers.Err()
 		}
 		isInterruption := reply != nil
-		if !w.hasBegun && (!isInterruption || time.Since(w.lastProgress) > w.client.timeout) ||
-			!isTemporary(err) && !w.isPersistent {
+		if !w.outlasts(err, isInterruption) {
 			return err
 		}
 		if !isInterruption || time.Since(w.lastProgress) > outageTime {
@@ -142,6 +150,14 @@ func (w *watch) run(callers context.Context) error {
 		}
 		sleep(ctx, w.backoff.next())
 	}
+}
+
+func (w *watch) outlasts(err error, isInterruption bool) bool {
+	if w.hasBegun {
+		return isTemporary(err) || w.isPersistent
+	}
+	isEarly := isInterruption && time.Since(w.lastProgress) <= w.client.timeout
+	return isTemporary(err) && (isEarly || w.isPersistent && w.client.hasContact.Load())
 }
 
 func (w *watch) open(ctx context.Context) (*reply, error) {
@@ -162,8 +178,10 @@ func (w *watch) open(ctx context.Context) (*reply, error) {
 	return w.client.send(ctx, r)
 }
 
-// read handles the lines of one stream, until it ends or the handler fails.
-func (w *watch) read(ctx context.Context, stream *guardedBody) (isHandlers bool, err error) {
+// read handles the lines of one stream, until it ends or the handler fails. It returns no error if it has ended the
+// stream itself, so that the cluster sees that the client has moved to a new token.
+func (w *watch) read(ctx context.Context, response *reply) (isHandlers bool, err error) {
+	stream := response.stream
 	defer stream.Close()
 	lines := bufio.NewScanner(stream)
 	lines.Buffer(nil, maxResponseBytes)
@@ -175,7 +193,11 @@ func (w *watch) read(ctx context.Context, stream *guardedBody) (isHandlers bool,
 		if json.Unmarshal(lines.Bytes(), &line) != nil || line.Type == "" {
 			return false, errUnexpected
 		}
+		if !w.hasBegun && w.onStart != nil {
+			w.onStart()
+		}
 		w.hasBegun = true
+		w.client.hasContact.Store(true)
 		event := Event{Position: Position{line.ID, cluster}}
 		switch line.Type {
 		case "created":
@@ -210,6 +232,9 @@ func (w *watch) read(ctx context.Context, stream *guardedBody) (isHandlers bool,
 		}
 		w.advance(event.Position)
 		stream.silence = w.silence
+		if w.client.token.isOutdated(response.token) {
+			return false, nil
+		}
 	}
 	if err = lines.Err(); errors.Is(err, errSilent) {
 		// The network may be slow, whichever node is at its end.
@@ -223,7 +248,7 @@ func (w *watch) read(ctx context.Context, stream *guardedBody) (isHandlers bool,
 func (w *watch) advance(position Position) {
 	w.position, w.lastProgress, w.silence, w.backoff = &position, time.Now(), progressSilence, backoff{}
 	w.warning.reset()
-	w.noteProgress()
+	w.noteProgress(position)
 }
 
 // completeLines is like bufio.ScanLines, but drops a last line that the end of the stream has cut short.

@@ -24,7 +24,7 @@ def run(command, directory, environment):
 
 def test_the_modules_own_tests_and_examples_pass(cluster):
     environment = go_environment() | {"VIK_TEST_ENDPOINTS": ",".join(cluster.endpoints)}
-    run(["go", "test", *race_flags(), "-count=1", "."], GO_CLIENT, environment)
+    run(["go", "test", *race_flags(), "-count=1", "./..."], GO_CLIENT, environment)
 
 
 @pytest.mark.parametrize("source", [0, 1], ids=["directory", "git"])

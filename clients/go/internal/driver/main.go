@@ -50,7 +50,8 @@ func main() {
 		}
 		result, err := d.run(words[0], words[1], numbers)
 		if err != nil {
-			result = "error " + code(err)
+			var failure *vikdb.Error
+			result = "error " + code(err) + replayMark(errors.As(err, &failure) && failure.Replayed)
 			log.Print(err)
 		}
 		fmt.Println(result)
@@ -65,6 +66,8 @@ func code(err error) string {
 	return err.Error()
 }
 
+func replayMark(isReplayed bool) string { return map[bool]string{true: " replayed"}[isReplayed] }
+
 func (d *driver) run(command, key string, numbers []int) (result any, err error) {
 	seconds := func(position int) time.Duration { return time.Duration(numbers[position]) * time.Second }
 	switch command {
@@ -72,6 +75,40 @@ func (d *driver) run(command, key string, numbers []int) (result any, err error)
 		return fmt.Sprintf("%v %+v %#v", d.db, d.db, d.db), nil
 	case "increment":
 		return d.db.Increment(ctx, key, 1)
+	case "get":
+		entry, err := d.db.Get(ctx, key)
+		if errors.Is(err, vikdb.ErrKeyNotFound) {
+			return "missing", nil
+		}
+		return string(entry.Value), err
+	case "put":
+		_, err = d.db.Put(ctx, key, make([]byte, numbers[0]))
+	case "create":
+		mark, own := "", vikdb.IdempotencyKey(key+strconv.Itoa(numbers[0]))
+		_, err := d.db.Put(ctx, key, nil, vikdb.IfAbsent(), own, vikdb.OnReplay(func() { mark = replayMark(true) }))
+		return "created" + mark, err
+	case "create_in_transaction":
+		txn := vikdb.Txn{If: []vikdb.Condition{vikdb.Absent(key)}, Then: []vikdb.Op{vikdb.OpPut(key, nil)}}
+		result, err := d.db.Txn(ctx, txn, vikdb.IdempotencyKey(key+strconv.Itoa(numbers[0])))
+		return map[bool]string{true: "then", false: "else"}[result.Succeeded] + replayMark(result.Replayed), err
+	case "hurried_gets":
+		return hurry(numbers[0], numbers[1], func(ctx context.Context) error {
+			_, err := d.db.Get(ctx, key)
+			return err
+		}), nil
+	case "crowded_gets":
+		var successes atomic.Int64
+		_ = together(numbers[1], func(int) error {
+			count, _ := d.run("hurried_gets", key, []int{numbers[0], 3})
+			successes.Add(int64(count.(int)))
+			return nil
+		})
+		return successes.Load(), nil
+	case "hurried_increments":
+		return hurry(numbers[0], numbers[1], func(ctx context.Context) error {
+			_, err := d.db.Increment(ctx, key, 1)
+			return err
+		}), nil
 	case "get_at":
 		entry, err := d.db.Get(ctx, key, vikdb.At(uint64(numbers[0])))
 		return string(entry.Value), err
@@ -252,6 +289,17 @@ func (d *driver) takeTurn(directory string) (int64, error) {
 	}
 	defer os.Remove(mark)
 	return d.db.Increment(ctx, "turns", 1)
+}
+
+func hurry(milliseconds, count int, call func(context.Context) error) (successes int) {
+	for ; count > 0; count-- {
+		ctx, cancel := context.WithTimeout(ctx, time.Duration(milliseconds)*time.Millisecond)
+		if err := call(ctx); err == nil || errors.Is(err, vikdb.ErrKeyNotFound) {
+			successes++
+		}
+		cancel()
+	}
+	return successes
 }
 
 func repeat(count int, work func() error) (err error) {

@@ -1,10 +1,11 @@
 import asyncio
 import gc
 import socket
+import threading
 import weakref
 
 import pytest
-from support import HANG_UP, PATIENCE, Reply, endpoints_from, failure, relay, success
+from support import HANG_UP, PATIENCE, Reply, endpoints_from, eventually, failure, relay, success
 
 import vikdb
 from vikdb import _keeper, _recipe
@@ -136,3 +137,24 @@ def test_a_next_path_cannot_add_lines_to_a_request(fake_node):
     with pytest.raises(vikdb.Error, match="next_path"):
         list(vikdb.Client(node.url).scan())
     assert len(node.requests) == 1
+
+
+@pytest.mark.parametrize("block", ["mirror", "register"])
+def test_the_wait_for_the_end_of_an_outage_can_be_limited(fake_node, block):
+    db = vikdb.Client(fake_node(failure(503, "no_leader")).url, timeout=0.1)
+    with (
+        pytest.raises(vikdb.Unavailable),
+        db.mirror("a", wait=0.5) if block == "mirror" else db.register("a", "", wait=0.5),
+    ):
+        pass
+
+
+def test_a_failed_release_is_retried_until_the_client_is_closed(fake_node, monkeypatch):
+    monkeypatch.setattr(_keeper, "REVOCATION_TIME", 0.01)
+    node = fake_node(success(id=7), failure(503, "no_leader"))
+    with vikdb.Client(node.url, timeout=PATIENCE) as db:
+        with db.lease(600):
+            pass
+        count = len(node.requests)
+        eventually(lambda: len(node.requests) > count + 2)
+    eventually(lambda: all(thread.name != "vikdb releases" for thread in threading.enumerate()))

@@ -125,6 +125,21 @@ def test_the_late_response_to_an_interrupted_call_does_not_reach_the_next(late_n
     assert db.get("b").version == 2
 
 
+@pytest.mark.real_time
+@pytest.mark.parametrize("is_async", [False, True])
+async def test_an_idle_client_closes_the_connection_of_an_abandoned_write(is_async):
+    with socket.create_server(("127.0.0.1", 0)) as frozen:
+        address = f"127.0.0.1:{frozen.getsockname()[1]}"
+        db = (vikdb.AsyncClient if is_async else vikdb.Client)(address, timeout=0.3)
+        with pytest.raises(vikdb.Unavailable):
+            await db.put("a", "b")
+        frozen.settimeout(PATIENCE)
+        with frozen.accept()[0] as connection:
+            connection.settimeout(PATIENCE)
+            while await asyncio.to_thread(connection.recv, 4096):
+                pass
+
+
 def test_ctrl_c_ends_a_call_to_a_silent_node(program):
     with socket.create_server(("127.0.0.1", 0)) as silent:
         silent.settimeout(PATIENCE)

@@ -185,6 +185,37 @@ def test_a_node_that_was_silent_until_a_cancellation_is_not_tried_first_again():
     assert start(READ, route).begin(1).endpoint == B
 
 
+def cancel_after(route, began, seconds):
+    call = start(READ, route, timeout=100)
+    endpoint = call.begin(began).endpoint
+    call.abandon(began + seconds)
+    return endpoint
+
+
+def test_brief_silences_add_up_unless_a_response_comes_between():
+    route = Route([A, B, C])
+    cancel_after(route, 0, 0.06)
+    route.judge.note_response(0.06)
+    assert [cancel_after(route, began, 0.06) for began in (0.06, 0.12, 0.18)] == [A, A, B]
+
+
+def test_each_round_without_a_response_allows_the_nodes_another_second():
+    route = Route([A, B, C])
+    assert [cancel_after(route, step / 4, 0.25) for step in range(8)] == [A, B, C, A, A, A, A, B]
+    route.judge.note_response(2)
+    assert [cancel_after(route, began, 0.25) for began in (2, 3)] == [B, C]
+
+
+@pytest.mark.parametrize("request_, endpoints", [(WRITE, [A, A]), (READ, [A, B, C, A])])
+def test_after_429_a_write_waits_at_its_node_and_a_read_first_tries_the_others(request_, endpoints):
+    call = start(request_)
+    for endpoint in endpoints[:-1]:
+        assert (call.pause(0), call.begin(0).endpoint) == (0, endpoint)
+        call.accept(rejection(429, "overloaded", {"retry-after": "1"}), 0)
+    assert call.pause(0) > 1
+    assert call.begin(1).endpoint == endpoints[-1]
+
+
 def test_a_lack_of_descriptors_is_not_held_against_the_node():
     route = Route([A, B, C])
     call = start(READ, route)

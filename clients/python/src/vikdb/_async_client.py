@@ -12,7 +12,8 @@ from ._operations import Operations
 from ._registration import AsyncRegistration, RegistrationRecipe
 from ._router import Router
 from ._session import Session
-from ._settings import Settings, Token
+from ._settings import Settings
+from ._token import Token
 from ._watch import AsyncWatch
 
 
@@ -66,13 +67,15 @@ class AsyncClient(Operations):
         """See `Client.lock`. A loss also cancels the block. Renewals continue while your loop is busy."""
         return AsyncLock(LockRecipe(self._session.effective, name, ttl, wait, value))
 
-    def register(self, key: Data, value: Data, *, ttl: Duration = 30) -> AsyncRegistration:
+    def register(
+        self, key: Data, value: Data, *, ttl: Duration = 30, wait: Duration | None = None
+    ) -> AsyncRegistration:
         """See `Client.register`."""
-        return AsyncRegistration(RegistrationRecipe(self._session.effective, key, value, ttl))
+        return AsyncRegistration(RegistrationRecipe(self._session.effective, key, value, ttl, wait))
 
-    def mirror(self, prefix: Data, *, on_change: OnChange | None = None) -> AsyncMirror:
+    def mirror(self, prefix: Data, *, on_change: OnChange | None = None, wait: Duration | None = None) -> AsyncMirror:
         """See `Client.mirror`. An async `on_change` runs as a task, and a plain function on another thread."""
-        return AsyncMirror(MirrorRecipe(self._router, prefix, on_change))
+        return AsyncMirror(MirrorRecipe(self._router, prefix, on_change, wait))
 
     def lease(self, ttl: Duration = 30) -> AsyncLease:
         """See `Client.lease`. A loss also cancels the block."""

@@ -17,7 +17,8 @@ from ._registration import Registration, RegistrationRecipe
 from ._router import Router
 from ._runtime import run_blocking
 from ._session import Session
-from ._settings import Settings, Token
+from ._settings import Settings
+from ._token import Token
 from ._watch import Watch
 
 P = ParamSpec("P")
@@ -76,7 +77,8 @@ class Client:
             contacted. By default VIKDB_ENDPOINTS, or else http://localhost:8080.
         timeout: The limit for each request, including its retries. At most ten minutes.
         token: By default VIKDB_TOKEN.
-        token_file: A file with the token, which is read again when a node rejects it. By default VIKDB_TOKEN_FILE.
+        token_file: A file with the token, whose replacement is noticed within ten seconds.
+            By default VIKDB_TOKEN_FILE.
         ca_file: The CAs for https endpoints, in PEM format. By default VIKDB_TLS_CA_FILE, or else the system's.
         cert_file: A client certificate. By default VIKDB_TLS_CERT_FILE.
         key_file: Its private key. By default VIKDB_TLS_KEY_FILE. New connections notice when these files change.
@@ -161,7 +163,7 @@ class Client:
         session = self._session.effective
         return Lock(LockRecipe(session, name, ttl, wait, value), session.background)
 
-    def register(self, key: Data, value: Data, *, ttl: Duration = 30) -> Registration:
+    def register(self, key: Data, value: Data, *, ttl: Duration = 30, wait: Duration | None = None) -> Registration:
         """Keeps a key present during a `with` block, or from `start` to `close`.
 
         If this process dies, the key stays for at most `ttl`. It is stored again if it is deleted or its lease is lost,
@@ -169,11 +171,14 @@ class Client:
         the client warns and keeps trying.
 
         It replaces an existing key that has a lease or a TTL, and raises ConditionFailed for a permanent one.
+
+        Args:
+            wait: How long to wait out an outage before the block begins, as for `lock`; by default for ever.
         """
         session = self._session.effective
-        return Registration(RegistrationRecipe(session, key, value, ttl), session.background)
+        return Registration(RegistrationRecipe(session, key, value, ttl, wait), session.background)
 
-    def mirror(self, prefix: Data, *, on_change: OnChange | None = None) -> Mirror:
+    def mirror(self, prefix: Data, *, on_change: OnChange | None = None, wait: Duration | None = None) -> Mirror:
         """A local copy of the keys with a prefix, which is up to date in a `with` block, or from `start` to `close`.
 
         Entering waits for the first complete state. After that it resumes after any failure, even a restore of the
@@ -183,9 +188,10 @@ class Client:
             on_change: Called with the first snapshot before the mirror opens, and after each change on a thread of its
                 own. If it is slow, it skips to the newest state. Only the first call's exception is raised;
                 later ones are logged.
+            wait: How long to wait out an outage before the first state, as for `lock`; by default for ever.
         """
         session = self._session.effective
-        return Mirror(MirrorRecipe(session.block_router, prefix, on_change), session.background)
+        return Mirror(MirrorRecipe(session.block_router, prefix, on_change, wait), session.background)
 
     def lease(self, ttl: Duration = 30) -> Lease:
         """A lease that is renewed during a `with` block, and revoked at its end. After a loss that raises LeaseLost."""
@@ -193,7 +199,10 @@ class Client:
         return Lease(LeaseRecipe(session, ttl), session.background)
 
     def close(self) -> None:
-        """Ends the watches, idle threads and idle connections. Locks, leases, registrations and mirrors stay open."""
+        """Ends the watches, idle threads and idle connections, and stops retrying releases that have failed.
+
+        Locks, leases, registrations and mirrors stay open.
+        """
         self._session.close()
 
     def __enter__(self) -> "Client":

@@ -16,7 +16,7 @@ from ._background import MAX_SLEEP, LoopThread, OnDemand, call_on
 from ._clock import now
 from ._connection import has_spare_descriptor
 from ._errors import AccessDenied, Error, LeaseLost
-from ._retry import MAX_SILENCE
+from ._route import MAX_SILENCE
 from ._router import Router
 from ._runtime import LoopEvent, SilenceReportingRuntime, wait_for_event
 from ._schedule import GIVE_UP, Batch, Claim, S, Schedule

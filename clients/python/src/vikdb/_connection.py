@@ -1,13 +1,18 @@
 """One HTTP/1.1 connection to a node, on a non-blocking socket. h11 parses the responses."""
 
 import contextlib
+import enum
 import errno
+import fcntl
+import functools
 import os
 import re
 import socket
 import ssl
+import sys
+import termios
 import weakref
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from typing import Any, TypeVar
 
@@ -26,6 +31,11 @@ MAX_BODY_BYTES = 256 << 20
 # Less than the minute after which a node closes an idle connection, which could coincide with a request.
 MAX_IDLE_TIME = 30
 PIECE_BYTES = 64 << 10
+# A smaller body is sent in one flight of packets.
+MIN_UPLOAD_BYTES = 16 << 10
+UPLOAD_CHECK_INTERVAL = 0.25
+# Of a response that nobody waits for, so that it never holds up another call for long.
+MAX_LATE_EVENTS = 16
 TARGET = re.compile(r"/[!-~]*")
 # h11 must know of a request before it parses the response. Having it build each one would add a tenth to a call's cost.
 ANY_REQUEST = (h11.Request(method="GET", target="/", headers=[("Host", "node")]), h11.EndOfMessage())
@@ -33,13 +43,25 @@ ANY_REQUEST = (h11.Request(method="GET", target="/", headers=[("Host", "node")])
 
 @dataclass
 class Limit:
-    """How long a node may be silent at a time, and when to stop even if it is not."""
+    """How long a node may be silent at a time, and when to stop even if it is not.
+
+    Attributes:
+        is_upload: Whether the node also breaks its silence by accepting more of the request.
+    """
 
     silence: float
     deadline: float
+    is_upload: bool = False
 
     def next_deadline(self) -> float:
         return min(now() + self.silence, self.deadline)
+
+
+class Phase(enum.Enum):
+    HANDSHAKE = enum.auto()
+    IDLE = enum.auto()
+    SENDING = enum.auto()
+    RECEIVING = enum.auto()
 
 
 def rejects_certificate(error: OSError) -> bool:
@@ -69,59 +91,77 @@ def _finalize_last(sock: socket.socket, owner: object) -> None:
 
 
 class Connection:
-    """A network failure is an OSError. After any error or a cancellation, the owner must close the connection."""
+    """A network failure is an OSError. After any error or a cancellation, the owner must close it, or `catch_up`."""
 
     def __init__(self, endpoint: Endpoint, sock: socket.socket, runtime: Runtime) -> None:
         self.endpoint = endpoint
+        self.phase = Phase.IDLE
+        # After an exception, whether that has come out of a wait, and so has left the connection in order.
+        self.is_waiting = False
+        self.was_idle = False
         self._socket = sock
         # Each user of a pooled connection sets its own.
         self.runtime = runtime
         self._http = h11.Connection(h11.CLIENT)
+        self._common_fields = f"Host: {endpoint.host_field}\r\nAccept-Encoding: identity"
         self._process = os.getpid()
         self._idle_since = now()
 
     @classmethod
     async def open(
-        cls, endpoint: Endpoint, tls: ssl.SSLContext | None, resolver: Resolver, runtime: Runtime, limit: Limit
+        cls,
+        endpoint: Endpoint,
+        tls: ssl.SSLContext | None,
+        resolver: Resolver,
+        runtime: Runtime,
+        limit: Limit,
+        round_number: int,
     ) -> "Connection":
-        addresses = await resolver.resolve(endpoint, runtime, limit.next_deadline())
-        connection = cls(endpoint, await _connect_to_any(addresses, runtime, limit.next_deadline()), runtime)
+        """`round_number` chooses the first address to try. Call `shake_hands` next."""
+        addresses = await resolver.resolve(endpoint, round_number, runtime, limit.next_deadline())
+        sock, address = await _connect_to_any(addresses, runtime, limit.next_deadline())
+        connection = cls(endpoint, sock, runtime)
         try:
+            resolver.prefer(endpoint, round_number, address)
             if tls:
-                secure = tls.wrap_socket(
-                    connection._socket, server_hostname=endpoint.host, do_handshake_on_connect=False
-                )
-                connection._socket = secure
-                await connection._when_ready(limit.next_deadline(), secure.do_handshake)
+                connection._socket = tls.wrap_socket(sock, server_hostname=endpoint.host, do_handshake_on_connect=False)
+                connection.phase = Phase.HANDSHAKE
         except BaseException:
             connection.close()
             raise
         _finalize_last(connection._socket, owner=connection)
         return connection
 
+    async def shake_hands(self, limit: Limit) -> None:
+        await self._when_ready(limit.next_deadline(), self._continue_handshake)
+
     async def send(self, method: str, target: str, headers: dict[str, str], body: bytes, limit: Limit) -> None:
         # Header values were checked when they were given, but a target may be a response's `next_path`.
         if not TARGET.fullmatch(target):
             raise Error(f"{self.endpoint} sent a next_path that is not VikDB's")
-        lines = [f"{method} {target} HTTP/1.1", f"Host: {self.endpoint.authority}", *map(": ".join, headers.items())]
+        lines = [f"{method} {target} HTTP/1.1", self._common_fields, *map(": ".join, headers.items())]
         if body or method == "PUT":
             kind = "octet-stream" if target.startswith("/raw/") else "json"
             lines += [f"Content-Type: application/{kind}", f"Content-Length: {len(body)}"]
         rest = memoryview("\r\n".join([*lines, "", ""]).encode() + body)
+        self.phase = Phase.SENDING
         for event in ANY_REQUEST:
             self._http.send(event)
         try:
             while rest:
-                piece = rest[:PIECE_BYTES]
-                count = await self._when_ready(limit.next_deadline(), self._send_some, piece, writing=True)
-                rest = rest[count:]
+                step = functools.partial(self._send_piece, rest[:PIECE_BYTES])
+                rest = rest[await (self._while_uploading(step, limit) if limit.is_upload else step(limit)) :]
         except OSError:
             self._raise_pending_alert()
             raise
+        self.phase = Phase.RECEIVING
 
     async def read_head(self, limit: Limit) -> tuple[int, dict[str, str]]:
-        while not isinstance(event := await self._next_event(limit), h11.Response):
-            pass
+        event = None
+        while not isinstance(event, h11.Response):
+            event = await (
+                self._while_uploading(self._next_event, limit) if limit.is_upload else self._next_event(limit)
+            )
         return event.status_code, {name.decode(): value.decode("latin-1") for name, value in event.headers}
 
     async def read_piece(self, limit: Limit) -> bytes | None:
@@ -141,8 +181,29 @@ class Connection:
                 raise ConnectionError(f"the response is larger than {MAX_BODY_BYTES >> 20} MiB")
         return b"".join(pieces)
 
+    def catch_up(self) -> bool:
+        """Continues a handshake, or drops a response, without waiting. Returns whether that is complete."""
+        self._check_process()
+        self.is_waiting = False
+        try:
+            if self.phase is Phase.HANDSHAKE:
+                self._continue_handshake()
+                return True
+            for _ in range(MAX_LATE_EVENTS):
+                if self._http.their_state not in (h11.SEND_RESPONSE, h11.SEND_BODY):
+                    return True
+                if self._http.next_event() is h11.NEED_DATA:
+                    self._http.receive_data(self._socket.recv(PIECE_BYTES))
+        except (BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError):
+            pass
+        except h11.RemoteProtocolError:
+            raise ConnectionError("the connection was closed") from None
+        return False
+
     def finish(self) -> bool:
         """Ends an exchange. Returns whether the connection can carry another."""
+        if self.phase is Phase.IDLE:
+            return True
         if (
             self._http.our_state is not h11.DONE
             or self._http.their_state is not h11.DONE
@@ -150,6 +211,7 @@ class Connection:
         ):
             return False
         self._http.start_next_cycle()
+        self.phase = Phase.IDLE
         self._idle_since = now()
         return True
 
@@ -167,6 +229,31 @@ class Connection:
     def close(self) -> None:
         # Without a shutdown, which after a fork would end the connection for the other process too.
         self._socket.close()
+
+    def _continue_handshake(self) -> None:
+        self._socket.do_handshake()  # type: ignore[attr-defined]
+        self.phase = Phase.IDLE
+
+    async def _while_uploading(self, step: Callable[[Limit], Awaitable[T]], limit: Limit) -> T:
+        """The kernel may hold megabytes, so a socket can be neither readable nor writable during a healthy upload."""
+        deadline = limit.next_deadline()
+        unsent = self._unacknowledged_bytes()
+        while True:
+            try:
+                return await step(Limit(UPLOAD_CHECK_INTERVAL, deadline))
+            except TimeoutError:
+                if (rest := self._unacknowledged_bytes()) != unsent:
+                    unsent, deadline = rest, limit.next_deadline()
+                if now() >= deadline:
+                    raise
+
+    def _unacknowledged_bytes(self) -> int:
+        if sys.platform != "linux":
+            return 0
+        return int.from_bytes(fcntl.ioctl(self._socket.fileno(), termios.TIOCOUTQ, bytes(4)), sys.byteorder)
+
+    def _send_piece(self, piece: memoryview, limit: Limit) -> Awaitable[int]:
+        return self._when_ready(limit.next_deadline(), self._send_some, piece, writing=True)
 
     def _send_some(self, data: memoryview) -> int:
         if count := self._socket.send(data):
@@ -197,13 +284,18 @@ class Connection:
                 is_late = now() >= limit.deadline
                 deadline = limit.next_deadline()
                 # Waiting first lets other tasks run, even if the node always has more to send.
-                await self.runtime.wait(self._socket, deadline - now())
+                await self._wait(deadline, writing=False)
                 self._http.receive_data(await self._when_ready(deadline, self._socket.recv, PIECE_BYTES))
         except h11.RemoteProtocolError:
             if self._http.trailing_data[1]:
                 raise ConnectionError("the connection was closed; check whether the node expects https") from None
             raise ConnectionError("the response is not HTTP") from None
         return event
+
+    async def _wait(self, deadline: float, writing: bool) -> None:
+        self.is_waiting = True
+        await self.runtime.wait(self._socket, deadline - now(), writing=writing)
+        self.is_waiting = False
 
     async def _when_ready(self, deadline: float, action: Callable[..., T], *arguments: Any, writing: bool = False) -> T:
         """It tries once more after the deadline, because the time may have gone to other threads, not the node."""
@@ -220,14 +312,14 @@ class Connection:
             if is_late:
                 raise TimeoutError("no response in time")
             is_late = now() >= deadline
-            await self.runtime.wait(self._socket, deadline - now(), writing=needs_room)
+            await self._wait(deadline, writing=needs_room)
 
 
-async def _connect_to_any(addresses: list[Address], runtime: Runtime, deadline: float) -> socket.socket:
+async def _connect_to_any(addresses: list[Address], runtime: Runtime, deadline: float) -> tuple[socket.socket, Address]:
     for index, address in enumerate(addresses[:-1]):
         with contextlib.suppress(OSError):
-            return await _connect(address, runtime, (deadline - now()) / (len(addresses) - index))
-    return await _connect(addresses[-1], runtime, deadline - now())
+            return await _connect(address, runtime, (deadline - now()) / (len(addresses) - index)), address
+    return await _connect(addresses[-1], runtime, deadline - now()), addresses[-1]
 
 
 async def _connect(address: Address, runtime: Runtime, seconds: float) -> socket.socket:

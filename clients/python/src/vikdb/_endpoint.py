@@ -7,6 +7,8 @@ from urllib.parse import urlsplit
 from ._arguments import Json
 from ._files import trim
 
+_DEFAULT_PORTS = {"http": 80, "https": 443}
+
 
 @dataclass(frozen=True)
 class Endpoint:
@@ -23,7 +25,7 @@ class Endpoint:
         pattern = r"(?:(https?)://)?([a-z0-9._-]+|\[[0-9a-f:.]+\])(?::([0-9]{1,5}))?/?"
         if match := re.fullmatch(pattern, trim(url).lower()):
             scheme, host, digits = match.groups()
-            port = int(digits) if digits else {"http": 80, "https": 443}.get(scheme, 0)
+            port = int(digits) if digits else _DEFAULT_PORTS.get(scheme, 0)
             if 0 < port < 65536:
                 return cls(scheme or default_scheme, host.strip("[]"), port)
         # Text of any other shape may be a secret in the wrong place.
@@ -41,6 +43,11 @@ class Endpoint:
     @property
     def authority(self) -> str:
         return f"[{self.host}]:{self.port}" if ":" in self.host else f"{self.host}:{self.port}"
+
+    @property
+    def host_field(self) -> str:
+        """Without the scheme's default port, with which a proxy's rules for the host would not match."""
+        return self.authority.removesuffix(f":{_DEFAULT_PORTS[self.scheme]}")
 
     @property
     def is_loopback(self) -> bool:

@@ -12,9 +12,11 @@ class Error(Exception):
         code: The cause: a `code` of the HTTP API, or one of the client's own.
         outcome: "not_applied" if the request had no effect and never will. "unknown" if it may have taken effect, or
             may still do so.
+        is_replayed: Whether this is the result of an earlier attempt with the same idempotency key.
     """
 
     code = "unexpected_response"
+    is_replayed = False
 
     def __init__(self, message: str, *, code: str | None = None, outcome: Outcome = "not_applied") -> None:
         super().__init__(message)
@@ -23,7 +25,8 @@ class Error(Exception):
 
     def __str__(self) -> str:
         warning = "; the write may have taken effect, or may still do so" if self.outcome == "unknown" else ""
-        return super().__str__() + warning
+        replay = "; this is a replay of the first attempt with this idempotency key" if self.is_replayed else ""
+        return super().__str__() + replay + warning
 
 
 class Unavailable(Error):

@@ -2,10 +2,11 @@
 
 from ._clock import now
 from ._confirmer import Confirmer
-from ._errors import Error, Unavailable
+from ._errors import Error, Unavailable, is_temporary
 from ._log import logger
 from ._messages import Request, encode
 from ._operations import Operations
+from ._releaser import Releasers
 from ._router import Router
 from ._schedule import GIVE_UP, Claim, Policy
 from ._turnstile import Lane
@@ -17,7 +18,7 @@ TOO_OLD_TO_BEGIN = 2 / 3
 # The lease is valid until then, even if the cluster's clocks run a hundredth faster.
 EXPIRY = 0.99
 
-# Enough to get past a frozen node. A lease that is not revoked expires.
+# Enough to get past a frozen node.
 REVOCATION_TIME = 3.0
 
 
@@ -72,7 +73,7 @@ class LeaseKeeper:
         """The seconds until work that depends on the lease must stop, unless it is renewed."""
         return self.claim.time_at(GIVE_UP) - now()
 
-    async def revoke(self) -> None:
+    async def revoke(self, releases: Releasers) -> None:
         began = now()
         contact = self._router.contact
         turnstile = self._router.asyncio.lane(Lane.RELEASES)
@@ -87,4 +88,6 @@ class LeaseKeeper:
                 await Operations(router).revoke_lease(self.id)
                 contact.last_revocation = now()
         except Error as error:
-            logger.warning("could not revoke lease %d, so its keys stay until it expires: %s", self.id, error)
+            logger.warning("could not revoke lease %d, so its keys may stay until it expires: %s", self.id, error)
+            if is_temporary(error):
+                releases.retry(self.id)

@@ -21,8 +21,8 @@ LOSS = "vikdb: the block's lease was lost"
 
 
 class LeaseRecipe(Recipe):
-    def __init__(self, session: Session, ttl: Duration) -> None:
-        super().__init__(session.block_router)
+    def __init__(self, session: Session, ttl: Duration, wait: Duration | None = None) -> None:
+        super().__init__(session.block_router, wait)
         self.session = session
         self.ttl = ttl_seconds(ttl)
         self.keeper: LeaseKeeper | None = None
@@ -70,8 +70,11 @@ class LeaseRecipe(Recipe):
 
     async def clean_up(self) -> None:
         self.is_released = True
+        await self.revoke()
+
+    async def revoke(self) -> None:
         if self.keeper:
-            await self.keeper.revoke()
+            await self.keeper.revoke(self.session.releases)
 
     def loss(self) -> LeaseLost:
         return LeaseLost(str(self.failure or self._loss or "the lease could not be renewed in time"))

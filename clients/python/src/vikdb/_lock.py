@@ -7,9 +7,9 @@ import socket
 from collections.abc import Coroutine
 from typing import Any
 
-from ._arguments import Data, Duration, key_bytes, key_text, seconds, to_bytes
+from ._arguments import Data, Duration, key_bytes, key_text, to_bytes
 from ._clock import now
-from ._errors import Error, LeaseLost, LeaseNotFound, LockHeld, LockLost, Unavailable, is_temporary
+from ._errors import Error, LeaseLost, LeaseNotFound, LockHeld, LockLost, Unavailable
 from ._keeper import LeaseKeeper
 from ._key_checker import KEY_CHECKS
 from ._lease import AsyncHolder, BlockingHolder, LeaseRecipe
@@ -30,20 +30,18 @@ MIN_CONTACT_TIME = 0.01
 
 class LockRecipe(LeaseRecipe):
     def __init__(self, session: Session, name: Data, ttl: Duration, wait: Duration | None, value: Data | None) -> None:
-        super().__init__(session, ttl)
+        super().__init__(session, ttl, wait)
         self.fence: int | None = None
         self._key = key_bytes(name)
-        self._wait = math.inf if wait is None else seconds(wait, "wait")
         self._identity = os.fsencode(f"{socket.gethostname()} {os.getpid()}")
         self._value = self._identity if value is None else to_bytes(value, "the value")
-        self._deadline = math.inf
+        self._permanence = WarnOnce(f"waiting for the lock {key_text(self._key)!r}")
         self._warning = WarnOnce(f"still waiting for the lock {key_text(self._key)!r} after an error")
         # Set while this is the one task of its client that competes for the lock.
         self._local_lock: Turnstile | None = None
 
     async def run(self) -> None:
         began = now()
-        self._deadline = began + self._wait
         try:
             await self._wait_locally()
             await self._compete(contact_deadline=began + self.router.timeout)
@@ -63,7 +61,7 @@ class LockRecipe(LeaseRecipe):
         This only saves work. The key alone excludes holders, so the last try at the deadline can do without it.
         """
         local_lock = self.router.asyncio.local_lock(self._key)
-        if await local_lock.enter(self._deadline):
+        if await local_lock.enter(self.deadline):
             self._local_lock = local_lock
         elif holder := await self.db.get(self._key):
             raise LockHeld(f"someone else holds the lock {holder.key!r}")
@@ -84,15 +82,14 @@ class LockRecipe(LeaseRecipe):
             except (LeaseLost, LeaseNotFound):
                 if self.is_ready:
                     raise
-                if self._is_late:
+                if self.is_late:
                     raise Unavailable("lost contact with the cluster while waiting for the lock") from None
             except Error as error:
                 if self.is_ready or not self._tolerates(error):
                     raise
             # The old lease may have a ticket, or even the lock.
-            if self.keeper:
-                await self.keeper.revoke()
-                self.keeper = None
+            await self.revoke()
+            self.keeper = None
             await asyncio.sleep(backoff.next())
 
     def loss(self) -> LeaseLost:
@@ -107,7 +104,7 @@ class LockRecipe(LeaseRecipe):
         await self.hold(Claim(entry, self.ttl, now(), KEY_CHECKS), self.session.key_checks)
 
     async def _acquire(self, lease: int) -> Entry:
-        queue = LockQueue(self.router, self._key, lease, self._identity)
+        queue = LockQueue(self.router, self._key, lease, self._identity, self._permanence)
         backoff = Backoff()
         while True:
             try:
@@ -118,7 +115,10 @@ class LockRecipe(LeaseRecipe):
                     continue
                 if holder.lease == lease:
                     return holder
-                if self._is_late:
+                # Only a read shows whether the key has a time to live.
+                if holder.lease is None:
+                    await queue.read_lock()
+                if self.is_late:
                     raise LockHeld(f"someone else holds the lock {holder.key!r}")
                 # Others may have arrived at the same time.
                 if not await queue.join():
@@ -128,21 +128,17 @@ class LockRecipe(LeaseRecipe):
                     raise
                 await self._until_deadline(asyncio.sleep(backoff.next()))
 
-    @property
-    def _is_late(self) -> bool:
-        return now() >= self._deadline
-
     async def _until_deadline(self, work: Coroutine[Any, Any, object]) -> None:
-        if self._is_late:
+        if self.is_late:
             work.close()
-        elif self._deadline == math.inf:
+        elif self.deadline == math.inf:
             await work
         else:
-            await race(work, asyncio.sleep(self._deadline - now()))
+            await race(work, asyncio.sleep(self.deadline - now()))
 
     def _tolerates(self, error: Error) -> bool:
         """Whether to keep waiting after this error."""
-        if not is_temporary(error) or self._is_late or not self.router.contact.is_made:
+        if not self.outlasts(error):
             return False
         self._warning.warn(error)
         return True

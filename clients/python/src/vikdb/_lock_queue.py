@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from . import txn
 from ._arguments import key_text
 from ._errors import ConditionFailed, Error, LeaseNotFound, is_temporary
+from ._log import WarnOnce
 from ._monitor import wait_for_change
 from ._operations import Operations
 from ._router import Router
@@ -21,12 +22,13 @@ MAX_EVICTIONS = 64
 
 
 class LockQueue:
-    def __init__(self, router: Router, lock: bytes, lease: int, identity: bytes) -> None:
+    def __init__(self, router: Router, lock: bytes, lease: int, identity: bytes, permanence: WarnOnce) -> None:
         self._router = router
         self._db = Operations(router)
         self._lock = lock
         self._lease = lease
         self._identity = identity
+        self._permanence = permanence
         self._prefix = b".vikdb/waiters/%d:%s/" % (len(lock), lock)
         self._ticket = self._prefix + b"%020d" % lease
         self._has_joined = False
@@ -73,6 +75,13 @@ class LockQueue:
         finally:
             # Others may have joined by the next try.
             self._is_first = False
+
+    async def read_lock(self) -> Entry | None:
+        """Warns of data that happens to have the lock's name, because that wait would never end."""
+        holder = await self._db.get(self._lock)
+        if holder and holder.lease is None and holder.expires_in is None:
+            self._permanence.warn("the key has no lease or time to live, so it stays locked until it is deleted")
+        return holder
 
     async def _wait_for_nearest(self, ahead: list[Entry]) -> None:
         count = len(ahead)
@@ -131,7 +140,7 @@ class LockQueue:
 
     async def _evict_stalled_waiters(self) -> None:
         count = 1
-        while await self._db.get(self._lock) is None and (tickets := await self._tickets_ahead(count)):
+        while await self.read_lock() is None and (tickets := await self._tickets_ahead(count)):
             await asyncio.sleep(STALL_TIME)
             conditions = [txn.absent(self._lock), txn.exists(tickets[0].key)]
             if not await self._db.transaction(when=conditions, then=[txn.delete(ticket.key) for ticket in tickets]):

@@ -2,6 +2,7 @@
 
 import json
 import re
+from collections.abc import Callable
 from dataclasses import dataclass, field
 
 from . import _errors
@@ -32,6 +33,7 @@ class Request:
 
     Attributes:
         idempotency_key: The caller's own. Without one, the client chooses one for each write of keys.
+        on_replay: Called if the result is that of an earlier attempt with that key.
         poll_time: How long the node is asked to hold the request.
         reads_past: Whether another node may still have what one has discarded.
         searches_balancer: Whether that node may be behind the same endpoint.
@@ -45,6 +47,7 @@ class Request:
     headers: dict[str, str] = field(default_factory=dict)
     is_write: bool = False
     idempotency_key: str | None = None
+    on_replay: Callable[[], object] | None = None
     poll_time: float = 0
     reads_past: bool = False
     searches_balancer: bool = False
@@ -79,11 +82,15 @@ class Response:
 
     turn: int = 0
     value: bytes | None = None
+    is_stream: bool = False
 
     def __init__(self, status: int, headers: dict[str, str], body: bytes = b"", is_raw: bool = False) -> None:
         self.status = status
         self.headers = headers
         self._body = body
+        if is_compressed(headers):
+            self.fields = {}
+            return
         if is_raw and status == 200:
             self.value = body
             self.fields = _raw_fields(headers)
@@ -99,6 +106,11 @@ class Response:
     @property
     def invites_retry(self) -> bool:
         return self.status in (429, 502, 503, 504) or "retry-after" in self.headers
+
+    @property
+    def retry_after(self) -> float:
+        text = self.headers.get("retry-after", "")
+        return float(text) if text.isdecimal() else 0
 
     @property
     def leaves_outcome_open(self) -> bool:
@@ -121,6 +133,7 @@ class Response:
         if self.status in (401, 403):
             return _errors.AccessDenied(message, code=self.code)
         error = _ERROR_TYPES.get(self.code or "", _errors.Error)(message, code=self.code)
+        error.is_replayed = self.fields.get("replayed") is True
         if isinstance(error, _errors.ConditionFailed):
             error.current_version = self.fields.get("version") or 0
             error.current_lease = self.fields.get("lease")
@@ -131,6 +144,8 @@ class Response:
             for pattern, advice in _ADVICE.items():
                 message = re.sub(pattern, advice, message)
             return str(message)
+        if is_compressed(self.headers):
+            return f"a proxy at {source} has compressed the response: turn that off for VikDB"
         if self.status == 413:
             return f"the request is too large for a proxy at {source}: raise its limit, or send less"
         if self._body.startswith(b"this port speaks HTTPS"):
@@ -139,8 +154,12 @@ class Response:
         return f"{source} sent a response with status {self.status} that is not VikDB's"
 
 
+def is_compressed(headers: dict[str, str]) -> bool:
+    return headers.get("content-encoding", "").lower() not in ("", "identity")
+
+
 def _raw_fields(headers: dict[str, str]) -> Json:
-    """Empty unless the headers are a node's. A proxy that compresses the body makes its tag a weak one."""
+    """Empty unless the headers are a node's. A proxy that can compress may make the tag a weak one."""
     texts = {
         "index": headers.get("vik-index", ""),
         "version": headers.get("etag", "").removeprefix("W/").strip('"'),

@@ -24,8 +24,8 @@ OnChange = Callable[[Snapshot], object]
 
 
 class MirrorRecipe(Recipe):
-    def __init__(self, router: Router, prefix: Data, on_change: OnChange | None) -> None:
-        super().__init__(router)
+    def __init__(self, router: Router, prefix: Data, on_change: OnChange | None, wait: Duration | None) -> None:
+        super().__init__(router, wait)
         if on_change is not None and not callable(on_change):
             raise TypeError(f"on_change must be a function that takes a snapshot, not {type(on_change).__name__}")
         self.on_change = on_change
@@ -46,7 +46,7 @@ class MirrorRecipe(Recipe):
                 with contextlib.closing(reader):
                     await self._follow(reader)
             except Error as error:
-                if not self.is_ready:
+                if not self.is_ready and not self.outlasts(error):
                     raise
                 # Even a rejected token may be put right while the program runs.
                 self._warning.warn(error)

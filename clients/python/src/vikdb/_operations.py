@@ -19,6 +19,8 @@ from ._router import Router
 from ._runtime import AsyncioRuntime
 from ._types import Entry, Revision, parse_entry, parse_key, parse_revision
 
+OnReplay = Callable[[], object]
+
 # The limit for finding a node with a longer history, and how long a search that found none stays valid.
 HISTORY_SEARCH_TIME = 4.0
 HISTORY_SEARCH_INTERVAL = 10.0
@@ -64,6 +66,7 @@ class Operations:
         if_version: int | None = None,
         if_exists: bool | None = None,
         idempotency_key: str | None = None,
+        on_replay: OnReplay | None = None,
     ) -> int:
         """Stores a value, and returns the key's new version.
 
@@ -75,6 +78,7 @@ class Operations:
             if_version: Raise ConditionFailed unless the key has this version. A missing key has version 0.
             if_exists: Raise ConditionFailed unless the key exists (True) or is missing (False).
             idempotency_key: Apply the write once, even if another call or process repeats it with this key.
+            on_replay: Called before this returns, if the result is that of an earlier attempt with that key.
         """
         name = arguments.key_bytes(key)
         body = arguments.to_bytes(value, "the value")
@@ -85,7 +89,9 @@ class Operations:
             path = arguments.key_path(name)
             body = encode({"value": arguments.to_base64(body)} | expiry)
         headers = arguments.precondition(if_version, if_exists)
-        request = Request("PUT", path, body, headers, is_write=True, idempotency_key=idempotency_key)
+        request = Request(
+            "PUT", path, body, headers, is_write=True, idempotency_key=idempotency_key, on_replay=on_replay
+        )
         return int((await self._send(request))["version"])
 
     async def put_many(
@@ -94,6 +100,7 @@ class Operations:
         *,
         ttl: Duration | None = None,
         idempotency_key: str | None = None,
+        on_replay: OnReplay | None = None,
     ) -> int:
         """Stores up to 1,000 keys atomically, and returns the version that they all get. The options are as in `put`.
 
@@ -111,7 +118,9 @@ class Operations:
         if not keys:
             raise ValueError("pairs must not be empty")
         body = encode({"keys": keys, "values": values} | arguments.expiry(ttl))
-        request = Request("POST", "/kv/batch", body, is_write=True, idempotency_key=idempotency_key)
+        request = Request(
+            "POST", "/kv/batch", body, is_write=True, idempotency_key=idempotency_key, on_replay=on_replay
+        )
         return int((await self._send(request))["version"])
 
     async def update(self, key: Data, function: Callable[[Entry | None], Data | Awaitable[Data]]) -> Entry:
@@ -150,11 +159,14 @@ class Operations:
         if_version: int | None = None,
         if_exists: bool | None = None,
         idempotency_key: str | None = None,
+        on_replay: OnReplay | None = None,
     ) -> int:
         """Deletes a key, even a missing one, and returns the deletion's version. The options are those of `put`."""
         path = arguments.key_path(arguments.key_bytes(key))
         headers = arguments.precondition(if_version, if_exists)
-        request = Request("DELETE", path, headers=headers, is_write=True, idempotency_key=idempotency_key)
+        request = Request(
+            "DELETE", path, headers=headers, is_write=True, idempotency_key=idempotency_key, on_replay=on_replay
+        )
         return int((await self._send(request))["version"])
 
     async def delete_prefix(self, prefix: Data) -> int:
@@ -173,10 +185,18 @@ class Operations:
         return count
 
     async def increment(
-        self, key: Data, by: int = 1, *, ttl: Duration | None = None, idempotency_key: str | None = None
+        self,
+        key: Data,
+        by: int = 1,
+        *,
+        ttl: Duration | None = None,
+        idempotency_key: str | None = None,
+        on_replay: OnReplay | None = None,
     ) -> int:
         """Adds to a decimal counter, and returns the sum. A missing key counts as 0, and only then `ttl` applies."""
         result = await self.transaction(then=[txn.increment(key, by, ttl=ttl)], idempotency_key=idempotency_key)
+        if result.is_replayed and on_replay:
+            on_replay()
         number = result.results[0].number
         assert number is not None
         return number
@@ -215,7 +235,8 @@ class Operations:
         has_written = _writes(branch)
         pairs = zip(branch, fields["results"], strict=False)
         results = tuple(_parse_result(operation, result, has_written) for operation, result in pairs)
-        return txn.Result(fields["succeeded"], fields["version" if "version" in fields else "index"], results)
+        version = fields["version" if "version" in fields else "index"]
+        return txn.Result(fields["succeeded"], version, results, fields.get("replayed", False))
 
     def scan(
         self,
@@ -312,7 +333,10 @@ class Operations:
         return [parse_key(key) for key in (await self._send(Request("GET", _lease_path(lease))))["keys"]]
 
     async def _send(self, request: Request) -> Json:
-        return (await self._router.send(request)).fields
+        fields = (await self._router.send(request)).fields
+        if request.on_replay and fields.get("replayed"):
+            request.on_replay()
+        return fields
 
     async def _scan(self, path: str, limit: int | None, reads_past: bool) -> AsyncGenerator[Entry, None]:
         count = 0

@@ -1,11 +1,26 @@
 """The connections that a client keeps between requests."""
 
 from collections import deque
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import TypeVar
 
-from ._connection import Connection
+from ._clock import now
+from ._connection import Connection, Phase
 from ._endpoint import Endpoint
+from ._route import MAX_SILENCE
+
+T = TypeVar("T")
 
 MAX_IDLE_CONNECTIONS = 64
+MAX_ABANDONED_CONNECTIONS = 16
+
+
+@dataclass
+class _Abandoned:
+    connection: Connection
+    deadline: float
+    on_failure: Callable[[], bool]
 
 
 class Pool:
@@ -16,6 +31,7 @@ class Pool:
 
     def __init__(self, endpoints: list[Endpoint]) -> None:
         self._idle = {endpoint: deque[Connection]() for endpoint in endpoints}
+        self._abandoned = deque[_Abandoned]()
         # Closed one per request. All at once, they could take a renewal's time while other threads compute.
         self._discarded = deque[Connection]()
 
@@ -37,8 +53,41 @@ class Pool:
         if self._discarded and (discarded := _pop(self._discarded)):
             discarded.close()
 
+    def abandon(self, connection: Connection, on_failure: Callable[[], bool]) -> None:
+        """Keeps a connection whose caller has stopped waiting. `review_abandoned` continues with it.
+
+        `on_failure` is called if its node does not respond after all, and returns whether to distrust that.
+        """
+        if connection.phase is Phase.SENDING or len(self._abandoned) >= MAX_ABANDONED_CONNECTIONS:
+            connection.close()
+        else:
+            self._abandoned.appendleft(_Abandoned(connection, now() + MAX_SILENCE, on_failure))
+
+    def review_abandoned(self) -> None:
+        for _ in range(len(self._abandoned)):
+            if abandoned := _pop(self._abandoned):
+                self._review(abandoned)
+
+    def _review(self, abandoned: _Abandoned) -> None:
+        connection = abandoned.connection
+        try:
+            has_responded = connection.catch_up()
+            if not has_responded and now() < abandoned.deadline:
+                self._abandoned.appendleft(abandoned)
+                return
+        except OSError:
+            has_responded = False
+        if has_responded:
+            self.give_back(connection)
+            return
+        connection.close()
+        if abandoned.on_failure():
+            self.discard(connection.endpoint)
+
     def evict_one(self) -> bool:
         """Frees a descriptor. Returns whether there was one to free."""
+        if abandoned := _pop(self._abandoned):
+            self._discarded.append(abandoned.connection)
         for connections in (self._discarded, *self._idle.values()):
             if connection := _pop(connections):
                 connection.close()
@@ -59,8 +108,8 @@ class Pool:
             self.close()
 
 
-def _pop(connections: deque[Connection]) -> Connection | None:
+def _pop(items: deque[T]) -> T | None:
     try:
-        return connections.pop()
+        return items.pop()
     except IndexError:
         return None

@@ -7,6 +7,7 @@ background thread.
 import asyncio
 import contextlib
 import functools
+import math
 import os
 import sys
 import threading
@@ -15,8 +16,10 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable, Coroutine
 from typing import Any, Generic, TypeVar, cast
 
+from ._arguments import Duration, seconds
 from ._background import BackgroundLoop, LoopThread, OnDemand, call_on
-from ._errors import Error
+from ._clock import now
+from ._errors import Error, is_temporary
 from ._operations import Operations
 from ._router import Router
 from ._runtime import LoopEvent, race
@@ -31,7 +34,10 @@ ALREADY_ENTERED = "this object was already entered, and works only once: ask the
 class Recipe(ABC):
     """Its block lasts from `__enter__`, `start` or `acquire` until `__exit__`, `close` or `release`."""
 
-    def __init__(self, router: Router) -> None:
+    def __init__(self, router: Router, wait: Duration | None = None) -> None:
+        self._wait = math.inf if wait is None else seconds(wait, "wait")
+        # When the wait for the block's beginning ends.
+        self.deadline = math.inf
         self.router = router.branch(max_silence=STEP_SILENCE, lane=Lane.STEPS)
         self.db = Operations(self.router)
         self.is_ready = False
@@ -47,6 +53,14 @@ class Recipe(ABC):
     @abstractmethod
     async def clean_up(self) -> None:
         """Called once the block has ended, and not before, even after a failure."""
+
+    @property
+    def is_late(self) -> bool:
+        return now() >= self.deadline
+
+    def outlasts(self, error: Error) -> bool:
+        """Whether to keep waiting for the block's beginning after this error."""
+        return is_temporary(error) and not self.is_late and self.router.contact.is_made
 
     def mark_ready(self) -> None:
         self.is_ready = True
@@ -74,6 +88,7 @@ class Recipe(ABC):
         return self._process not in (None, os.getpid())
 
     async def work(self) -> None:
+        self.deadline = now() + self._wait
         try:
             await self.run()
         except Exception as error:

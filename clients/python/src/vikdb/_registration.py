@@ -4,7 +4,7 @@ import asyncio
 
 from ._arguments import Data, Duration, key_bytes, key_text, to_bytes
 from ._clock import now
-from ._errors import ConditionFailed, Error, LeaseNotFound
+from ._errors import ConditionFailed, Error, LeaseLost, LeaseNotFound
 from ._keeper import LeaseKeeper
 from ._lease import LeaseRecipe
 from ._log import WarnOnce
@@ -16,8 +16,8 @@ from ._types import Entry
 
 
 class RegistrationRecipe(LeaseRecipe):
-    def __init__(self, session: Session, key: Data, value: Data, ttl: Duration) -> None:
-        super().__init__(session, ttl)
+    def __init__(self, session: Session, key: Data, value: Data, ttl: Duration, wait: Duration | None) -> None:
+        super().__init__(session, ttl, wait)
         self._key = key_text(key_bytes(key))
         self._value = to_bytes(value, "the value")
         self._leases: set[int] = set()
@@ -25,14 +25,16 @@ class RegistrationRecipe(LeaseRecipe):
         self._warning = WarnOnce(f"{self._key!r} may be missing until it can be stored again")
 
     async def run(self) -> None:
-        self._replaced_version = await self._replaceable_version()
         backoff = Backoff()
         while True:
             try:
+                if not self.is_ready:
+                    self._replaced_version = await self._replaceable_version()
                 # An earlier lease is left to expire. If it is still valid, the key moves to this one without a gap.
                 await self.while_renewing(await self.grant(), self._keep_stored)
             except Error as error:
-                if not self.is_ready:
+                has_lost_lease = isinstance(error, LeaseLost | LeaseNotFound)
+                if not (self.is_ready or self.outlasts(error) or has_lost_lease and not self.is_late):
                     raise
                 self._warning.warn(error)
             await asyncio.sleep(backoff.next())
@@ -44,6 +46,7 @@ class RegistrationRecipe(LeaseRecipe):
         while True:
             try:
                 version = await (self._store_again(keeper.id) if self.is_ready else self._store_first(keeper.id))
+                self._warning.reset()
                 self.mark_ready()
                 entry: Entry | None = Entry(self._key, self._value, version)
                 while entry:
@@ -93,7 +96,6 @@ class RegistrationRecipe(LeaseRecipe):
                 if not is_on_earlier_lease:
                     return if_version
             else:
-                self._warning.reset()
                 return version
 
 

@@ -38,7 +38,8 @@ class Resolver:
         self._names = [endpoint for endpoint in endpoints if not self._addresses[endpoint]]
         self._lookups: dict[Endpoint, _Lookup] = {}
 
-    async def resolve(self, endpoint: Endpoint, runtime: Runtime, deadline: float) -> list[Address]:
+    async def resolve(self, endpoint: Endpoint, round_number: int, runtime: Runtime, deadline: float) -> list[Address]:
+        """Each round of failures begins with the next address."""
         if endpoint not in self._names:
             return self._addresses[endpoint]
         lookup = self._join(endpoint)
@@ -51,8 +52,14 @@ class Resolver:
                     self._join(name)
             await _wait(lookup, runtime, deadline)
         if addresses := self._addresses[endpoint]:
-            return addresses
+            return _rotated(addresses, round_number)
         raise ConnectionError(lookup.error)
+
+    def prefer(self, endpoint: Endpoint, round_number: int, address: Address) -> None:
+        """Makes this round begin with an address that works, so that no new connection waits for a dead one."""
+        addresses = self._addresses[endpoint]
+        if address in addresses and (steps := (addresses.index(address) - round_number) % len(addresses)):
+            self._addresses[endpoint] = _rotated(addresses, steps)
 
     def _join(self, endpoint: Endpoint) -> _Lookup:
         lookup = self._lookups.get(endpoint)
@@ -67,7 +74,10 @@ class Resolver:
 
         def work() -> None:
             try:
-                self._addresses[endpoint] = look_up(endpoint.host.encode(), endpoint.port, type=socket.SOCK_STREAM)
+                found = look_up(endpoint.host.encode(), endpoint.port, type=socket.SOCK_STREAM)
+                # A name server may shuffle the same addresses.
+                if set(found) != set(self._addresses[endpoint]):
+                    self._addresses[endpoint] = found
             except OSError as error:
                 # The previous addresses stay, so that the cluster is reachable while the name server is down.
                 lookup.error = str(error)
@@ -82,6 +92,11 @@ async def _wait(lookup: _Lookup, runtime: Runtime, deadline: float) -> None:
     while not lookup.is_done and (rest := deadline - now()) > 0:
         pause = min(max((now() - lookup.began) / 4, MIN_PAUSE), MAX_PAUSE)
         await runtime.sleep(min(pause, rest))
+
+
+def _rotated(addresses: list[Address], steps: int) -> list[Address]:
+    first = steps % len(addresses)
+    return addresses[first:] + addresses[:first]
 
 
 def _literal(endpoint: Endpoint) -> list[Address]:

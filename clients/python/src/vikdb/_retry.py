@@ -1,4 +1,7 @@
-"""Decides where each attempt at a request goes, how long it may take, and when to give up. It has no I/O or clock."""
+"""Decides where each attempt at a request goes, how long it may take, and when to give up. It has no I/O or clock.
+
+docs/client-rules.md has the rules that all clients share.
+"""
 
 import random
 from dataclasses import dataclass
@@ -10,11 +13,9 @@ from ._messages import Request, Response
 from ._route import Route
 from ._slots import give_back, take_slot
 
-MAX_SILENCE = 3.0
 # However short the timeout, a node is not given up for another sooner than this.
 MIN_SILENCE = 0.5
-# A node that was silent this long before a cancellation is not tried first next time. Otherwise a caller with a short
-# timeout of its own would never get past a frozen node.
+# How long callers may give up on a node, without any response in between, before the client leaves it.
 SUSPICIOUS_SILENCE = 0.1
 FORWARDING_TIME = 60.0
 # How often to connect again at once, to reach another node behind a load balancer. If that picks at random, it misses
@@ -37,7 +38,11 @@ class Backoff:
 
 @dataclass
 class Attempt:
-    """One exchange with one node, which may be silent for `silence` seconds at a time."""
+    """One exchange with one node, which may be silent for `silence` seconds at a time.
+
+    Attributes:
+        is_brief: Whether the call's whole timeout is shorter than that, and so is no measure of the node.
+    """
 
     endpoint: Endpoint
     target: str
@@ -45,14 +50,15 @@ class Attempt:
     silence: float
     turn: int
     needs_new_connection: bool = False
+    is_brief: bool = False
 
 
 class Call:
     """The attempts at one request. Endpoints are tried in turn, with a pause after each round.
 
-    Report the end of each attempt to `accept`, `fail`, `postpone` or `abandon`, then wait for `pause`. The first two
-    raise the request's error when there is no point in another attempt, and `begin` does when there is no time for one.
-    Call `end` once, whatever the outcome.
+    Report the end of each attempt to `accept`, `fail`, `postpone`, `abandon` or `time_out`, then wait for `pause`. The
+    first two raise the request's error when there is no point in another attempt, and `begin` does when there is no
+    time for one. Call `end` once, whatever the outcome.
     """
 
     def __init__(self, request: Request, route: Route, now: float, timeout: float, max_silence: float) -> None:
@@ -69,6 +75,7 @@ class Call:
         self._failures = 0
         self._redials = 0
         self._owes_pause = False
+        self._retry_after = 0.0
         # The positions that have redirected or failed, and those among them that asking again would not change.
         self._tried: set[int] = set()
         self._hopeless: set[int] = set()
@@ -95,11 +102,13 @@ class Call:
             target = with_parameter(target, "forward=true" if self._is_forwarded else "forward=false")
             if self._idempotency_key:
                 headers["Idempotency-Key"] = self._idempotency_key
-        return Attempt(self._endpoint, target, headers, silence, self._turn, needs_new_connection=self._redials > 0)
+        is_brief = self._failures == 0 and self.deadline - now < self.silence
+        return Attempt(self._endpoint, target, headers, silence, self._turn, self._redials > 0, is_brief)
 
     def accept(self, response: Response, now: float) -> bool:
         """Returns whether the request has succeeded."""
-        if response.status == 304 or response.status == 200 and (response.fields or self._request.is_stream):
+        self._route.judge.note_response(now)
+        if response.status == 304 or response.status == 200 and (response.fields or response.is_stream):
             return True
         if response.status == 307 or response.code == "leader_unreachable" and self._could_forward:
             self._redirect(Endpoint.of_redirect(response.headers.get("location", "")), now)
@@ -114,7 +123,13 @@ class Call:
             self._may_be_applied |= is_open
             if not isinstance(self._rejection, Gone):
                 self._rejection = error
-            self._move_on()
+            if response.status == 429:
+                self._retry_after = min(response.retry_after, self.silence)
+            # Every other node would send a write back to this one.
+            if response.status == 429 and self._request.is_write:
+                self._owes_pause = True
+            else:
+                self._move_on()
         else:
             if response.code == "idempotency_key_superseded":
                 self._slot = None
@@ -141,12 +156,19 @@ class Call:
         self._reason = reason
         self._owes_pause = True
 
-    def abandon(self, now: float) -> bool:
+    def abandon(self, now: float, limit: float = SUSPICIOUS_SILENCE) -> bool:
         """The caller was cancelled or interrupted during the attempt. Returns whether the node may be frozen."""
-        is_suspect = now - self._began >= SUSPICIOUS_SILENCE + self._request.poll_time
-        if is_suspect:
-            self._route.move_past(self._position, self._turn)
-        return is_suspect
+        route = self._route
+        began = self._began + self._request.poll_time
+        if not route.is_at(self._position, self._turn):
+            return False
+        return route.judge.condemns(began, now, limit, len(route.endpoints)) and route.leave(self._position, self._turn)
+
+    def time_out(self, reason: str, now: float, *, was_sent: bool) -> bool:
+        """Like `abandon`, for a brief attempt at the call's deadline."""
+        self._may_be_applied |= was_sent and self._request.is_write
+        self._reason = f"{self._endpoint}: {reason}"
+        return self.abandon(now, limit=0)
 
     def end(self) -> None:
         if self._slot:
@@ -156,7 +178,8 @@ class Call:
         if not self._owes_pause:
             return 0
         self._owes_pause = False
-        return max(0, min(self._backoff.next(), self.deadline - now))
+        pause, self._retry_after = self._retry_after + self._backoff.next(), 0
+        return max(0, min(pause, self.deadline - now))
 
     @property
     def _endpoint(self) -> Endpoint:

@@ -2,14 +2,44 @@
 
 import functools
 import itertools
+import math
 import socket
 import zlib
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 
 from ._endpoint import Endpoint
 
 # Every number of nodes up to seven divides it.
 LABEL_COUNT = 420
+MAX_SILENCE = 3.0
+# A single endpoint may be a load balancer with this many nodes.
+MIN_ROUND = 3
+
+
+class SilenceJudge:
+    """Adds up the silence that callers meet who each give up too soon to blame the node."""
+
+    def __init__(self) -> None:
+        self._responded_at = -math.inf
+        self._waiting_since = math.inf
+        self._departures = 0
+
+    def note_response(self, now: float) -> None:
+        """Only one that a caller has received counts."""
+        self._responded_at = now
+        self._waiting_since = math.inf
+        self._departures = 0
+
+    def condemns(self, began: float, now: float, limit: float, endpoints: int) -> bool:
+        """Whether to leave the node, after a caller has waited for it in vain."""
+        self._waiting_since = min(self._waiting_since, max(began, self._responded_at))
+        # Once all nodes were left, the network is the likelier cause.
+        rounds = self._departures // max(endpoints, MIN_ROUND)
+        if now - self._waiting_since < (min(rounds, MAX_SILENCE) or limit):
+            return False
+        self._waiting_since = math.inf
+        self._departures += 1
+        return True
 
 
 @dataclass
@@ -29,13 +59,23 @@ class Route:
     forward_until: float = 0
     history_start: int = 0
     history_searched_at: float = 0
+    judge: SilenceJudge = field(default_factory=SilenceJudge, compare=False)
 
     @property
     def endpoints_in_turn(self) -> list[Endpoint]:
         return self.endpoints[self.position :] + self.endpoints[: self.position]
 
     def copy(self) -> "Route":
-        return replace(self)
+        return replace(self, judge=SilenceJudge())
+
+    def is_at(self, position: int, turn: int) -> bool:
+        return (self.position, self.turn) == (position, turn)
+
+    def leave(self, position: int, turn: int) -> bool:
+        """Like `move_past`, unless the client has moved on already. Returns whether it has moved now."""
+        if is_current := self.is_at(position, turn):
+            self.move_past(position, turn)
+        return is_current
 
     def move_past(self, position: int, turn: int) -> None:
         self.position = (position + 1) % len(self.endpoints)

@@ -1,20 +1,21 @@
 """Carries out the attempts that a `Call` chooses, over a pool of connections."""
 
 import copy
+import functools
 import logging
 import ssl
 from dataclasses import dataclass, replace
 
 from ._clock import now
-from ._connection import Connection, Limit, lacks_descriptors, rejects_certificate
+from ._connection import MIN_UPLOAD_BYTES, Connection, Limit, Phase, lacks_descriptors, rejects_certificate
 from ._endpoint import Endpoint
 from ._errors import Error, Gone, Unavailable
 from ._log import log
-from ._messages import Request, Response
+from ._messages import Request, Response, is_compressed
 from ._pool import Pool
 from ._resolver import Resolver
-from ._retry import MAX_SILENCE, Attempt, Call
-from ._route import Route
+from ._retry import Attempt, Call
+from ._route import MAX_SILENCE, Route
 from ._runtime import AsyncioRuntime, Runtime
 from ._settings import Settings
 from ._turnstile import Lane, Turnstile
@@ -33,6 +34,9 @@ class Contact:
 
 class Stream(Response):
     """A successful response whose body is still to be read."""
+
+    is_stream = True
+    token: str | None = None
 
     def __init__(self, headers: dict[str, str], connection: Connection) -> None:
         super().__init__(200, headers)
@@ -155,17 +159,22 @@ class Router:
         turnstile = await self.take_place(self._lane) if self._lane else None
         call = None
         try:
+            self._pool.review_abandoned()
             # The route is read only now, because those ahead may have found a failed node.
             call = Call(request, self.route, began, self.timeout, self.max_silence)
             may_replace_token = True
             while True:
                 if pause := call.pause(now()):
                     await self.runtime.sleep(pause)
-                token = self.settings.token.text
+                token = self.settings.token.current()
                 response = await self._attempt(call, request, token)
                 if response is None:
                     continue
-                if response.status in (401, 403) and may_replace_token and self.settings.token.replace(token):
+                if (
+                    response.status in (401, 403)
+                    and may_replace_token
+                    and self.settings.token.replace(token, response.status)
+                ):
                     may_replace_token = False
                 elif call.accept(response, now()):
                     return response
@@ -180,20 +189,31 @@ class Router:
         attempt = call.begin(now())
         if token:
             attempt.headers["Authorization"] = "Bearer " + token
-        limit = Limit(attempt.silence, call.deadline)
+        is_upload = len(request.body) >= MIN_UPLOAD_BYTES and not request.poll_time
+        limit = Limit(attempt.silence, call.deadline, is_upload)
         connection = None
         try:
             connection = await self._connect(attempt, Limit(call.silence, call.deadline))
             response = await self._exchange(connection, request, attempt, limit)
         except OSError as error:
-            self._report(error, call, attempt.endpoint, was_sent=connection is not None)
+            was_sent = connection is not None and connection.phase is not Phase.HANDSHAKE
+            self._pool.review_abandoned()
+            if not (attempt.is_brief and isinstance(error, TimeoutError)):
+                self._report(error, call, attempt.endpoint, was_sent)
+            elif call.time_out(str(error), now(), was_sent=was_sent) and _was_idle(connection):
+                self.distrust(attempt.endpoint)
             return None
         except BaseException:
-            if call.abandon(now()):
+            self._pool.review_abandoned()
+            if call.abandon(now()) and _was_idle(connection):
                 self.distrust(attempt.endpoint)
             raise
         response.turn = attempt.turn
-        if response.fields or isinstance(response, Stream):
+        if response.status == 200:
+            self.settings.token.note_accepted(token)
+        if isinstance(response, Stream):
+            response.token = token
+        if response.fields:
             self.contact.is_made = True
         if response.status >= 500:
             self.distrust(attempt.endpoint)
@@ -218,30 +238,59 @@ class Router:
             connection.close()
         elif connection:
             connection.runtime = self.runtime
+            connection.was_idle = True
             return connection
         try:
-            return await self._open(endpoint, limit)
+            return await self._open(attempt, limit)
         except OSError as error:
             if lacks_descriptors(error) and self._evict_one():
-                return await self._open(endpoint, limit)
+                return await self._open(attempt, limit)
             raise
 
     def _evict_one(self) -> bool:
         return self._pool.evict_one() or self._uses_reserve and self._reserve.evict_one()
 
-    async def _open(self, endpoint: Endpoint, limit: Limit) -> Connection:
-        return await Connection.open(endpoint, self.settings.tls(), self._resolver, self.runtime, limit)
+    async def _open(self, attempt: Attempt, limit: Limit) -> Connection:
+        round_number = attempt.turn // len(self.route.endpoints)
+        tls = self.settings.tls()
+        return await Connection.open(attempt.endpoint, tls, self._resolver, self.runtime, limit, round_number)
 
     async def _exchange(self, connection: Connection, request: Request, attempt: Attempt, limit: Limit) -> Response:
+        needs_handshake = connection.phase is Phase.HANDSHAKE
         try:
+            if needs_handshake:
+                await connection.shake_hands(Limit(limit.silence - request.poll_time, limit.deadline))
             await connection.send(request.method, attempt.target, attempt.headers, request.body, limit)
             status, headers = await connection.read_head(limit)
             if request.is_stream and status == 200:
-                return Stream(headers, connection)
+                if not is_compressed(headers):
+                    return Stream(headers, connection)
+                connection.close()
+                return Response(status, headers)
             body = await connection.read_body(limit)
-        except BaseException:
-            # The response may still arrive, and the next caller must not take it for its own.
-            connection.close()
+        except BaseException as error:
+            is_abandoned = connection.is_waiting or isinstance(error, TimeoutError) and attempt.is_brief
+            if is_abandoned and not request.poll_time and not request.is_stream:
+                # A frozen node would forward a write for as long as its connection is open.
+                self._abandon(connection, attempt, needs_timer=request.is_write and not needs_handshake)
+            else:
+                # The response may still arrive, and the next caller must not take it for its own.
+                connection.close()
             raise
         (self._reserve if self._uses_reserve else self._pool).give_back(connection)
         return Response(status, headers, body, is_raw=request.is_raw and not request.is_write)
+
+    def _abandon(self, connection: Connection, attempt: Attempt, needs_timer: bool) -> None:
+        has_timer = isinstance(self.runtime, AsyncioRuntime) and self.runtime.call_later(
+            MAX_SILENCE + 0.1, self._pool.review_abandoned
+        )
+        if has_timer or not needs_timer:
+            position = self.route.endpoints.index(attempt.endpoint)
+            self._pool.abandon(connection, functools.partial(self.route.leave, position, attempt.turn))
+        else:
+            connection.close()
+
+
+def _was_idle(connection: Connection | None) -> bool:
+    """A new connection that is slow says nothing against those that others have made."""
+    return connection is not None and connection.was_idle

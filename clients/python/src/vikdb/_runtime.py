@@ -51,6 +51,14 @@ class AsyncioRuntime:
     async def wait(self, sock: socket.socket, seconds: float, *, writing: bool = False) -> None:
         await _wait_for_socket(sock, seconds, writing)
 
+    def call_later(self, seconds: float, function: Callable[[], None]) -> bool:
+        """Returns False without a loop, as when the garbage collector closes a coroutine."""
+        try:
+            asyncio.get_running_loop().call_later(seconds, function)
+        except RuntimeError:
+            return False
+        return True
+
     def lane(self, lane: Lane) -> Turnstile:
         loop = asyncio.get_running_loop()
         lanes = self._lanes.get(loop) or self._lanes.setdefault(loop, {})

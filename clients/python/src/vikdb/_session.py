@@ -11,9 +11,11 @@ from ._confirmer import Confirmers
 from ._keeper import Renewer
 from ._key_checker import KeyChecker
 from ._recipe import BlockThread
+from ._releaser import Releaser, Releasers
 from ._router import Router
 from ._runtime import AsyncioRuntime, BlockingRuntime
-from ._settings import Settings, Token
+from ._settings import Settings
+from ._token import Token
 
 
 class Stoppable(Protocol):
@@ -34,6 +36,7 @@ class Session:
         self.background = OnDemand(functools.partial(BlockThread, self.block_router.close))
         self.renewals = Confirmers(functools.partial(Renewer, self.block_router))
         self.key_checks = Confirmers(functools.partial(KeyChecker, self.block_router))
+        self.releases = Releasers(functools.partial(Releaser, self.block_router))
         self._is_blocking = is_blocking
         # Not a WeakSet, which cannot be copied while another thread adds to it.
         self._watches: set[weakref.ref[Stoppable]] = set()
@@ -53,7 +56,7 @@ class Session:
 
     def abandon(self) -> None:
         """Its client is gone, but blocks that were created before may still begin."""
-        for threads in (self.background, self.renewals, self.key_checks):
+        for threads in (self.background, self.renewals, self.key_checks, self.releases):
             threads.idle_time = 0
             threads.close(waits=False)
 
@@ -61,7 +64,7 @@ class Session:
         for reference in self._watches.copy():
             if watch := reference():
                 watch._stop()
-        for threads in (self.background, self.renewals, self.key_checks):
+        for threads in (self.background, self.renewals, self.key_checks, self.releases):
             threads.close(waits=self._is_blocking)
         # A `Client`'s thread closes the connections of `block_router` itself, as gevent requires.
         self.router.close()

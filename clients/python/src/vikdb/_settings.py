@@ -1,64 +1,19 @@
 """Where a client connects, and with which credentials: from its arguments, or else from the VIKDB_* variables."""
 
 import os
-import re
 import ssl
 from collections.abc import Iterable
 
 from . import _sandbox
 from ._arguments import Duration, seconds
 from ._endpoint import Endpoint
-from ._files import FilePath, read_text, trim
+from ._files import FilePath, trim
 from ._tls import TlsFiles
+from ._token import Token
 
 # The cluster remembers an idempotency key for at least this long, so no retry may come later.
 MAX_TIMEOUT = 600
 _DEFAULT_ENDPOINT = "http://localhost:8080"
-
-
-class Token:
-    """A client's token, if it has one. Not a dataclass, whose repr would show the secret."""
-
-    def __init__(self, text: str | None, file: FilePath | None) -> None:
-        if text is None and file is None:
-            text = _variable("VIKDB_TOKEN")
-            file = _variable("VIKDB_TOKEN_FILE")
-        if text is not None and file is not None:
-            raise ValueError("set only one of token (VIKDB_TOKEN) and token_file (VIKDB_TOKEN_FILE)")
-        # The program may change its directory before the file is read again.
-        self._file = None if file is None else os.path.abspath(file)
-        # It may be the token itself, which a message with the path would write to a log.
-        if file is not None and not os.path.isabs(file) and not os.path.exists(file):
-            raise ValueError(
-                f"cannot read the token file: it was not found under {os.getcwd()}. "
-                "If you gave the token itself, pass it as token=, or set VIKDB_TOKEN"
-            )
-        self.text = None if text is None else self._check(text, "the token")
-        self._read_file()
-
-    def replace(self, rejected: str | None) -> bool:
-        """Reads the file again, in case the token was rotated. Returns whether there is another token to try."""
-        # A pipe can be read only once, and opening it again could block.
-        if self._file is None or not os.path.isfile(self._file):
-            return False
-        try:
-            self._read_file()
-        except ValueError:
-            # The file may be half written. The node's rejection is the error to report.
-            return False
-        return self.text != rejected
-
-    def _read_file(self) -> None:
-        if self._file is not None:
-            self.text = self._check(read_text(self._file, "token file"), f"the token in {self._file}")
-
-    @staticmethod
-    def _check(text: str, name: str) -> str:
-        if not isinstance(text, str):
-            raise TypeError(f"{name} must be a str, not {type(text).__name__}")
-        if not re.fullmatch(r"[!-~]+", trim(text)):
-            raise ValueError(f"{name} must be one line of printable ASCII without spaces, such as NAME.SECRET")
-        return trim(text)
 
 
 class Settings:
@@ -122,7 +77,7 @@ def _parse_endpoints(urls: str | Iterable[str] | None, has_tls: bool = False) ->
         if not urls.strip():
             raise ValueError(f"VIKDB_ENDPOINTS is empty: list the nodes in it, or unset it to use {_DEFAULT_ENDPOINT}")
     if isinstance(urls, str):
-        urls = [url for url in urls.split(",") if url.strip()]
+        urls = [url for url in urls.split(",") if trim(url)]
     scheme = "https" if has_tls or _variable("VIKDB_TLS_CA_FILE") or _variable("VIKDB_TLS_CERT_FILE") else "http"
     endpoints = list(dict.fromkeys(Endpoint.parse(url, scheme) for url in urls))
     if not endpoints:

@@ -119,6 +119,9 @@ class WatchReader:
 
     async def _receive(self) -> Json:
         deadline = now() + self._router.timeout
+        # A new stream shows the cluster that this client has moved to a new token.
+        if self._stream and self.has_position and self._stream.token != self._router.settings.token.current():
+            self.close()
         while True:
             stream = self._stream = self._stream or await self._open()
             endpoint = stream.connection.endpoint
@@ -177,7 +180,7 @@ class WatchReader:
         line = decode(self._lines.popleft())
         if "type" not in line:
             raise Error(f"{connection.endpoint} sent a stream that is not VikDB's")
-        self.has_begun = True
+        self.has_begun = self._router.contact.is_made = True
         return line
 
     async def _read_piece(self, stream: Stream) -> bytes:

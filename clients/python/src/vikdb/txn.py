@@ -57,11 +57,13 @@ class Result:
         succeeded: Whether all conditions held, so that `then` ran rather than `otherwise`.
         version: That of the keys that it wrote or, if it only read, of the state that it saw.
         results: One for each operation of the branch that ran.
+        is_replayed: Whether this is the result of an earlier attempt with the same idempotency key.
     """
 
     succeeded: bool
     version: int
     results: tuple[OperationResult, ...]
+    is_replayed: bool = False
 
     def __bool__(self) -> bool:
         return self.succeeded

@@ -225,6 +225,7 @@ public final class VikDB {
       var url = URI.create(endpoints.get((int) (current % endpoints.size())) + "/raw/" + path);
       var request = HttpRequest.newBuilder(url).header("Vik-Route", Long.toString(current));
       request.method(method, HttpRequest.BodyPublishers.ofString(body));
+      request.header("Accept-Encoding", "identity");
       headers.forEach(request::header);
       if (!token.isEmpty()) {
         request.header("Authorization", "Bearer " + token);
@@ -237,6 +238,10 @@ public final class VikDB {
         var response = attempt.get(ATTEMPT_SECONDS + waitSeconds, TimeUnit.SECONDS);
         int status = response.statusCode();
         if (status == 200 || status == expected) {
+          var coding = response.headers().firstValue("Content-Encoding").orElse("identity");
+          if (!coding.equalsIgnoreCase("identity")) {
+            throw new IOException(method + " " + url + ": a proxy has compressed the response");
+          }
           return response;
         }
         failure = method + " " + url + ": " + status + " " + response.body().strip();

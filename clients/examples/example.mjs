@@ -1,14 +1,15 @@
 // @ts-check
-// A small VikDB client for Node.js 18 or later. Copy all but the demo at the end into your program.
+// A small VikDB client for Node.js 18 or later. Import it, or copy all but the demo at the end into your program.
 //
 //     node example.mjs        each press of Enter adds 1 to demo/counter
 
 import { Buffer } from "node:buffer";
 import { randomBytes } from "node:crypto";
-import { readFileSync } from "node:fs";
+import { existsSync, readFileSync, realpathSync } from "node:fs";
 import process from "node:process";
 import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
+import { fileURLToPath } from "node:url";
 
 /** How long one attempt may take, because a frozen node never responds. */
 const ATTEMPT_MS = 3_000;
@@ -72,7 +73,7 @@ export class VikDB {
     }
 
     /**
-     * Returns false if the condition, such as `{ "If-Match": etag }`, does not hold.
+     * Returns the key's new version as an etag, or null if a condition such as `{ "If-Match": etag }` fails.
      * @param {string} key @param {string} value @param {Record<string, string>} [condition]
      * @param {number} [ttl] the seconds after which the key is deleted
      */
@@ -150,7 +151,10 @@ export class VikDB {
         // fetch would store an object as "[object Object]", and undefined as an empty value.
         if (typeof value !== "string") throw new TypeError(`the value must be a string, not ${typeof value}`);
         const reply = await this.#sendOnce("PUT", path, condition, [200, 412], value);
-        return reply.status === 200;
+        if (reply.status === 412) return null;
+        const version = reply.body.match(/"version":(\d+)/);
+        if (!version) throw new Error("the response to a put is not VikDB's");
+        return `"${version[1]}"`;
     }
 
     /**
@@ -223,15 +227,21 @@ function tokenFromEnvironment() {
     return content;
 }
 
-const endpoints = process.env.VIKDB_ENDPOINTS ?? "http://localhost:8080,http://localhost:8082,http://localhost:8084";
-if (!endpoints.trim()) throw new Error("VIKDB_ENDPOINTS is empty");
-const db = new VikDB(endpoints.split(","), tokenFromEnvironment());
+async function demo() {
+    const endpoints = process.env.VIKDB_ENDPOINTS ??
+        "http://localhost:8080,http://localhost:8082,http://localhost:8084";
+    if (!endpoints.trim()) throw new Error("VIKDB_ENDPOINTS is empty");
+    const db = new VikDB(endpoints.split(","), tokenFromEnvironment());
 
-await db.put("demo/node", "hello");
-console.log("demo/node:", (await db.get("demo/node"))?.value);
+    await db.put("demo/node", "hello");
+    console.log("demo/node:", (await db.get("demo/node"))?.value);
 
-db.follow("demo/", (state) => console.log("folder:", JSON.stringify(state)));
-for await (const _ of createInterface({ input: process.stdin })) {
-    console.log("counter:", `${await db.increment("demo/counter")}`);
+    db.follow("demo/", (state) => console.log("folder:", JSON.stringify(state)));
+    for await (const _ of createInterface({ input: process.stdin })) {
+        console.log("counter:", `${await db.increment("demo/counter")}`);
+    }
+    process.exit();
 }
-process.exit();
+
+const program = process.argv[1];
+if (program && existsSync(program) && realpathSync(program) === fileURLToPath(import.meta.url)) await demo();

@@ -109,7 +109,7 @@ extension ProcessTests {
             _ name: String, to shell: CommandShell, at port: Int, running code: String? = nil
         ) throws -> String {
             let examples: [String: (file: String, demo: String, end: String, command: String)] = [
-                "node": ("example.mjs", #"await db.put("demo/"#, "\nprocess.exit();", "node"),
+                "node": ("example.mjs", #"await db.put("demo/"#, "\nprocess.exit(); }\nawait demo();", "node"),
                 "java": ("VikDB.java", #"db.put("demo/"#, "\n}}", "java"),
             ]
             let example = try #require(examples[name])
@@ -158,6 +158,23 @@ extension ProcessTests {
             let listing = "vikdb scan -keys-only && vikdb scan -output json | grep -c expires_in"
             let run = try shell.run("env -u VIKDB_ENDPOINTS \(command) && \(listing)")
             #expect(run.output == "false true\n9007199254740993 -1\nbrief\nlimit\n2\n", "\(run.errors)")
+        }
+
+        @Test func importingTheNodeClientRunsNothingAndItsPutReturnsTheVersion() throws {
+            let node = try SingleNode()
+            let shell = CommandShell(node)
+            defer { extendLifetime((node, shell)) }
+            _ = try Self.prepare("node", to: shell, at: node.process.apiPort)
+            let program = """
+                import { VikDB } from "./example.mjs";
+                const db = new VikDB(["http://127.0.0.1:\(node.process.apiPort)"]);
+                const first = { "If-Match": await db.put("k", "1") };
+                const second = await db.put("k", "2", first);
+                console.log(second === (await db.get("k")).etag, await db.put("k", "3", first));
+                """
+            TextFile.write(program, to: shell.path("program.mjs"))
+            let run = try shell.run("timeout 100 node program.mjs </dev/null && vikdb scan")
+            #expect(run.output == "true null\nk\t2\n", "\(run.errors)")
         }
 
         @Test func nodeFollowWaitsForEachCall() throws {

@@ -1,4 +1,5 @@
 import asyncio
+import contextlib
 import inspect
 import os
 import shutil
@@ -7,6 +8,7 @@ import subprocess
 import uuid
 
 import pytest
+from scenario_support import LANGUAGES, ClientProcess, driver_command
 from support import AUTHORITY, CERTIFICATES, IDENTITY, FakeNode, Program
 
 import vikdb
@@ -108,6 +110,20 @@ def program():
     yield start
     for running in programs:
         running.stop()
+
+
+@pytest.fixture(params=LANGUAGES)
+def start(request):
+    """Starts the program of each client in turn."""
+    usual_command = driver_command(request.param)
+    with contextlib.ExitStack() as stack:
+
+        def start_client(endpoints, detects_races=True, wrapper=(), **options):
+            command = usual_command if detects_races else driver_command(request.param, detects_races=False)
+            client = ClientProcess([*wrapper, *command], endpoints, **options)
+            return stack.enter_context(contextlib.closing(client))
+
+        yield start_client
 
 
 @pytest.hookimpl(tryfirst=True)

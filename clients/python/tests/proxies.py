@@ -1,6 +1,7 @@
 """What stands between clients and nodes in production."""
 
 import contextlib
+import queue
 import random
 import select
 import socket
@@ -78,3 +79,69 @@ class ConnectionBalancer(socketserver.ThreadingTCPServer):
                     if source is client:
                         time.sleep(self.delay)
                     peers[source].sendall(data)
+
+
+class SlowLink(socketserver.ThreadingTCPServer):
+    """The network to one node, with a round trip in seconds and a rate of uploads in bytes per second."""
+
+    daemon_threads = True
+    request_queue_size = 128
+
+    def __init__(self, node, round_trip=0, rate=None, address=("127.0.0.1", 0)):
+        super().__init__(address, None)
+        # What waits in this buffer has not crossed the link yet, although the client takes it for delivered.
+        self.socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 1 << 15)
+        self.port = self.server_address[1]
+        self.url = f"{node.url.partition(':')[0]}://127.0.0.1:{self.port}"
+        self.is_flowing = threading.Event()
+        self.is_flowing.set()
+        self.is_down = False
+        self._destination = ("127.0.0.1", int(node.url.rpartition(":")[2]))
+        self._round_trip = round_trip
+        self._rate = rate
+        threading.Thread(target=self.serve_forever, args=[0.01]).start()
+
+    def __exit__(self, *exception):
+        self.shutdown()
+        self.server_close()
+
+    def finish_request(self, client, address):
+        # Loopback has connected at once.
+        time.sleep(self._round_trip)
+        with contextlib.suppress(OSError), socket.create_connection(self._destination) as upstream:
+            pieces = {client: queue.SimpleQueue(), upstream: queue.SimpleQueue()}
+            senders = [threading.Thread(target=self._deliver, args=pair, daemon=True) for pair in pieces.items()]
+            for sender in senders:
+                sender.start()
+            with contextlib.suppress(OSError):
+                self._receive(client, upstream, pieces)
+            for sender, waiting in zip(senders, pieces.values(), strict=True):
+                waiting.put(None)
+                sender.join()
+
+    def _receive(self, client, upstream, pieces):
+        while True:
+            for source in select.select([client, upstream], [], [])[0]:
+                if not (data := source.recv(16384)) or self.is_down:
+                    return
+                if source is client and self._rate:
+                    time.sleep(len(data) / self._rate)
+                pieces[upstream if source is client else client].put((time.monotonic() + self._round_trip / 2, data))
+
+    def _deliver(self, destination, pieces):
+        with contextlib.suppress(OSError):
+            destination.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            for arrival, data in iter(pieces.get, None):
+                time.sleep(max(0, arrival - time.monotonic()))
+                self.is_flowing.wait(PATIENCE)
+                destination.sendall(data)
+
+
+@contextlib.contextmanager
+def unresponsive(address, accepts):
+    """A frozen process, whose kernel accepts connections, or else a dead machine."""
+    with socket.create_server(address, backlog=128 if accepts else 0) as listener, contextlib.ExitStack() as stack:
+        if not accepts:
+            # Linux ignores further attempts while the backlog is full.
+            stack.enter_context(socket.create_connection(listener.getsockname()))
+        yield listener.getsockname()

@@ -6,6 +6,8 @@ Each line of input names a method of `Driver`, followed by a key and numbers. Th
 "ok" if there is none, or "error" and a code. Endpoints and credentials come from the VIKDB_* variables.
 """
 
+import asyncio
+import contextlib
 import logging
 import sys
 import threading
@@ -13,11 +15,14 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 import vikdb
+from vikdb import txn
 
 
 class Driver:
-    def __init__(self, db):
-        self.db = db
+    def __init__(self, timeout):
+        self.db = vikdb.Client(timeout=timeout)
+        self._timeout = timeout
+        self._async_db = None
         self._locks = set()
         self._registrations = []
         self._sums = set()
@@ -28,6 +33,36 @@ class Driver:
 
     def increment(self, key):
         return self.db.increment(key)
+
+    def get(self, key):
+        entry = self.db.get(key)
+        return entry.value.decode(errors="replace") if entry else "missing"
+
+    def put(self, key, size):
+        self.db.put(key, bytes(size))
+
+    def create(self, key, number):
+        """Stores a key if it is missing, with an idempotency key that ends with this number."""
+        words = ["created"]
+        self.db.put(
+            key, "", if_exists=False, idempotency_key=f"{key}{number}", on_replay=lambda: words.append("replayed")
+        )
+        return " ".join(words)
+
+    def create_in_transaction(self, key, number):
+        result = self.db.transaction(when=[txn.absent(key)], then=[txn.put(key, "")], idempotency_key=f"{key}{number}")
+        return ("then" if result else "else") + " replayed" * result.is_replayed
+
+    def hurried_gets(self, key, milliseconds, count):
+        """Cancels each call after that time. Returns how many have succeeded."""
+        return self._hurry(lambda db: db.get(key), milliseconds, count)
+
+    def hurried_increments(self, key, milliseconds, count):
+        return self._hurry(lambda db: db.increment(key), milliseconds, count)
+
+    def crowded_gets(self, key, milliseconds, callers):
+        """Three hurried gets by each of many callers."""
+        return self._hurry(lambda db: db.get(key), milliseconds, 3, callers)
 
     def get_at(self, key, version):
         entry = self.db.get(key, at=version)
@@ -120,6 +155,23 @@ class Driver:
         for _ in range(count):
             self.db.get(key)
 
+    def _hurry(self, call, milliseconds, count, callers=1):
+        self._async_db = self._async_db or vikdb.AsyncClient(timeout=self._timeout)
+
+        async def succeeds():
+            with contextlib.suppress(asyncio.TimeoutError):
+                await asyncio.wait_for(call(self._async_db), milliseconds / 1000)
+                return True
+            return False
+
+        async def count_successes():
+            return sum([await succeeds() for _ in range(count)])
+
+        async def add_up():
+            return sum(await asyncio.gather(*(count_successes() for _ in range(callers))))
+
+        return asyncio.run(add_up())
+
     def _note_sum(self, snapshot):
         self._sums.add(sum(int(entry.text) for entry in snapshot.values() if entry.text.isdigit()))
 
@@ -138,13 +190,14 @@ class Driver:
 
 def main():
     logging.basicConfig()
-    driver = Driver(vikdb.Client(timeout=float(sys.argv[1])))
+    driver = Driver(float(sys.argv[1]))
     for line in sys.stdin:
         command, *words = line.split()
         try:
             result = getattr(driver, command)(*words[:1], *map(int, words[1:]))
         except vikdb.Error as error:
-            result = f"error {error.code}"
+            print(error, file=sys.stderr)
+            result = f"error {error.code}" + " replayed" * error.is_replayed
         print("ok" if result is None else result, flush=True)
 
 

@@ -13,6 +13,8 @@ import pytest
 from support import PATIENCE, REPOSITORY, eventually
 
 LANGUAGES = ["python", "swift", "go"]
+# No stall of the machine costs such a lock, and no scenario lasts until its first check.
+LONG_TTL = 3600
 GO_CLIENT = REPOSITORY / "clients/go"
 GO_BUILDS = REPOSITORY / ".build-go"
 
@@ -55,6 +57,14 @@ def driver_command(language, detects_races=True):
     program = shutil.which("VikScenarioDriver")
     assert program, "run scripts/build/swift-build.sh --product VikScenarioDriver first"
     return [program]
+
+
+def with_hosts(hosts):
+    """The start of a command that has this file as its /etc/hosts."""
+    if subprocess.run("unshare --map-root-user --mount true", shell=True, capture_output=True).returncode != 0:
+        pytest.skip("needs user namespaces")
+    script = 'mount --bind "$0" /etc/hosts && exec "$@"'
+    return ["env", "RESOLV_MULTI=on", "unshare", "--map-root-user", "--mount", "sh", "-c", script, hosts]
 
 
 class ClientProcess:

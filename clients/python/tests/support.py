@@ -146,6 +146,7 @@ class FakeNode:
         request.send_response(reply.status)
         for name, value in (reply.headers or {}).items():
             request.send_header(name, value)
+        request.send_header("Connection", "close")
         request.end_headers()
         for part in reply.body if isinstance(reply.body, list) else [reply.body]:
             request.wfile.write(part if isinstance(part, bytes) else json.dumps(part).encode() + b"\n")

@@ -9,29 +9,13 @@ import time
 
 import pytest
 from proxies import ConnectionBalancer, nginx
-from scenario_support import LANGUAGES, ClientProcess, driver_command
+from scenario_support import LANGUAGES, LONG_TTL, ClientProcess, driver_command
 from support import AUTHORITY, CERTIFICATES, IDENTITY, PATIENCE, cli, endpoints_from, eventually, restore, tickets
 
 import vikdb
 from vikdb import txn
 from vikdb._cluster import _reserve_port
 from vikdb.testing import Cluster
-
-# No stall of the machine costs such a lock, and no scenario lasts until its first check.
-LONG_TTL = 3600
-
-
-@pytest.fixture(params=LANGUAGES)
-def start(request):
-    usual_command = driver_command(request.param)
-    with contextlib.ExitStack() as stack:
-
-        def start_client(endpoints, detects_races=True, **options):
-            command = usual_command if detects_races else driver_command(request.param, detects_races=False)
-            client = ClientProcess(command, endpoints, **options)
-            return stack.enter_context(contextlib.closing(client))
-
-        yield start_client
 
 
 def count_keys(db, prefix):

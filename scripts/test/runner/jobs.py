@@ -31,6 +31,7 @@ SLOWEST_JOB = "VikGatewayTests/API"
 SLOW_JOBS = re.compile(
     r"ContinuousBackup|SnapshotCatchUp|Recipe|Membership|SwiftClient|BackupAndRecovery|StorageBenchmark|Lock|Undo"
     r"|Vik(DB|Gateway|Network|Transport)Tests|test_lock|test_scenarios|Deployment|NetworkRoute|SetupMachine"
+    r"|test_client_rules"
 )
 PYTHON_TESTS = Path(__file__).resolve().parents[3] / "clients/python/tests"
 

@@ -36,8 +36,9 @@ type attempt struct {
 	// Whether there was a connection, so that the node may have got the request; and whether all of it has left.
 	wasSent, isWritten atomic.Bool
 	// Whether that connection was waiting in its pool.
-	wasIdle atomic.Bool
-	over    <-chan struct{}
+	wasIdle    atomic.Bool
+	connection atomic.Pointer[net.Conn]
+	over       <-chan struct{}
 }
 
 type attemptKey struct{}
@@ -89,22 +90,14 @@ func (a *attempt) run(ctx context.Context) (*reply, error) {
 
 // roundTrip waits for the head of the response. Until it returns, it reports whenever more of an upload has arrived.
 func (a *attempt) roundTrip(ctx context.Context, noteProgress func()) (*http.Response, error) {
-	var progress upload
-	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
-		GotConn: func(info httptrace.GotConnInfo) {
-			a.wasSent.Store(true)
-			a.wasIdle.Store(info.WasIdle)
-			progress.connection.Store(&info.Conn)
-		},
-		WroteRequest: func(httptrace.WroteRequestInfo) { a.isWritten.Store(true) },
-	})
 	outgoing, err := http.NewRequestWithContext(ctx, a.method, a.url, bytes.NewReader(a.body))
 	if err != nil {
 		return nil, err
 	}
 	outgoing.Header, outgoing.Host = a.header, hostField(a.client.endpoints[a.route.position])
 	if len(a.body) >= minUploadBytes {
-		progress.ReadCloser, outgoing.Body = outgoing.Body, &progress
+		progress := &upload{ReadCloser: outgoing.Body, connection: &a.connection}
+		outgoing.Body = progress
 		stop := make(chan struct{})
 		go progress.observe(stop, noteProgress)
 		defer func() { stop <- struct{}{} }()
@@ -112,11 +105,31 @@ func (a *attempt) roundTrip(ctx context.Context, noteProgress func()) (*http.Res
 	return a.client.transport.RoundTrip(outgoing)
 }
 
+// poolTransport sends each request over the connections that its attempt has chosen. It traces the request below
+// WrapTransport, because a wrapper may also send it to a fake connection, as httputil.DumpRequestOut does.
+type poolTransport struct{}
+
+func (poolTransport) RoundTrip(request *http.Request) (*http.Response, error) {
+	a := attemptOf(request.Context())
+	if a == nil {
+		return nil, invalid("the result of WrapTransport must keep each request's context")
+	}
+	traced := httptrace.WithClientTrace(request.Context(), &httptrace.ClientTrace{
+		GotConn: func(info httptrace.GotConnInfo) {
+			a.wasSent.Store(true)
+			a.wasIdle.Store(info.WasIdle)
+			a.connection.Store(&info.Conn)
+		},
+		WroteRequest: func(httptrace.WroteRequestInfo) { a.isWritten.Store(true) },
+	})
+	return a.pool.transports[a.route.position].RoundTrip(request.WithContext(traced))
+}
+
 // upload is a request's body that knows how much of it has arrived. The kernel may hold megabytes that have not.
 type upload struct {
 	io.ReadCloser
 	taken      atomic.Int64
-	connection atomic.Pointer[net.Conn]
+	connection *atomic.Pointer[net.Conn]
 }
 
 func (u *upload) Read(buffer []byte) (int, error) {

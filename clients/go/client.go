@@ -164,17 +164,6 @@ func (p *pool) leave() {
 	}
 }
 
-// poolTransport sends each request over the connections that its attempt has chosen.
-type poolTransport struct{}
-
-func (poolTransport) RoundTrip(request *http.Request) (*http.Response, error) {
-	a := attemptOf(request.Context())
-	if a == nil {
-		return nil, invalid("the result of WrapTransport must keep each request's context")
-	}
-	return a.pool.transports[a.route.position].RoundTrip(request)
-}
-
 // warning logs a condition that lasts, once until it is reset.
 type warning struct {
 	logger *log.Logger

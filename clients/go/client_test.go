@@ -10,6 +10,7 @@ import (
 	"log"
 	"net/http"
 	"net/http/httptest"
+	"net/http/httputil"
 	"os"
 	"reflect"
 	"regexp"
@@ -280,6 +281,22 @@ func TestEachAttemptUsesTheCallersTLSTokenAndTransport(t *testing.T) {
 	defer cancel()
 	expect(t, must(db.Put(traced, "a", nil)), uint64(7))
 	expect(t, traces, []any{"span", "span"})
+}
+
+func TestAWrapperThatDumpsAWriteDoesNotCountAsSendingIt(t *testing.T) {
+	url, requests := fakeNode(t, written)
+	cancelled, cancel := context.WithCancel(ctx)
+	db := must(vikdb.New(vikdb.Config{Endpoints: []string{url}, WrapTransport: func(http.RoundTripper) http.RoundTripper {
+		return transportFunc(func(request *http.Request) (*http.Response, error) {
+			must(httputil.DumpRequestOut(request, true))
+			cancel()
+			<-request.Context().Done()
+			return nil, request.Context().Err()
+		})
+	}}))
+	defer db.Close()
+	err := failure(db.Put(cancelled, "a", make([]byte, 1<<20)))
+	expect(t, []any{errors.Is(err, vikdb.ErrOutcomeUnknown), len(requests())}, []any{false, 0})
 }
 
 func TestTheTimeoutLimitsTokenFunc(t *testing.T) {

@@ -162,7 +162,7 @@ func (k *call) try(ctx context.Context) (*reply, error) {
 	if reply.isFromNode() {
 		k.client.hasContact.Store(true)
 	}
-	if reply.token = token; reply.status == http.StatusOK {
+	if reply.token = token; reply.followsAuthentication() {
 		k.client.token.noteAccepted(token)
 	}
 	isDenied := reply.status == http.StatusUnauthorized || reply.status == http.StatusForbidden
@@ -295,7 +295,7 @@ func (k *call) yield(retryAfter string) {
 			return
 		}
 	}
-	seconds, _ := strconv.Atoi(retryAfter)
+	seconds, _ := strconv.ParseUint(retryAfter, 10, 16)
 	k.pause = least(time.Duration(seconds)*time.Second, k.silence) + k.backoff.next()
 }
 
@@ -382,6 +382,16 @@ func (k *call) finalError(ctx context.Context) error {
 	}
 	err.MayBeApplied = k.mayBeApplied
 	return err
+}
+
+// followsAuthentication reports whether a node sends this status only for a valid token.
+func (r *reply) followsAuthentication() bool {
+	switch r.status {
+	case http.StatusOK, http.StatusNotModified, http.StatusForbidden, http.StatusNotFound, http.StatusConflict,
+		http.StatusPreconditionFailed:
+		return true
+	}
+	return false
 }
 
 func (r *reply) invitesRetry() bool {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/http"
 	"regexp"
+	"strings"
 	"sync"
 	"time"
 )
@@ -106,8 +107,16 @@ func (t *token) stored() string {
 	return t.latest
 }
 
-// isOutdated reports whether the file has a successor for the token of a stream.
-func (t *token) isOutdated(text string) bool { return t.file.path != "" && t.stored() != text }
+// isOutdated reports whether the file has a new secret for the token of a stream. Another token may not be allowed to
+// continue the stream from its position.
+func (t *token) isOutdated(text string) bool {
+	if t.file.path == "" {
+		return false
+	}
+	name, _, _ := strings.Cut(text, ".")
+	current := t.stored()
+	return current != text && strings.HasPrefix(current, name+".")
+}
 
 func (t *token) noteAccepted(text string) {
 	t.mutex.Lock()

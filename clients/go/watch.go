@@ -179,7 +179,7 @@ func (w *watch) open(ctx context.Context) (*reply, error) {
 }
 
 // read handles the lines of one stream, until it ends or the handler fails. It returns no error if it has ended the
-// stream itself, so that the cluster sees that the client has moved to a new token.
+// stream itself, so that the cluster sees that the client has moved to a new secret.
 func (w *watch) read(ctx context.Context, response *reply) (isHandlers bool, err error) {
 	stream := response.stream
 	defer stream.Close()

@@ -128,6 +128,9 @@ package struct APIResponse: Sendable {
         return status == 200 && body.decoded(as: Body.self)?.replayed == true
     }
 
+    /// Whether a node sends this status only for a valid token.
+    var followsAuthentication: Bool { status == 200 || [304, 403, 404, 409, 412].contains(status) }
+
     var isDenial: Bool { status == 401 || status == 403 }
 
     var endsConnection: Bool { headers.first(name: "Connection")?.lowercased() == "close" }

@@ -184,7 +184,9 @@ package final class NodeConnection: Sendable {
                 var response = APIResponse(status: Int(head.status.code), headers: head.headers)
                 response.token = token
                 // A probe needs no token.
-                if let token, response.status == 200, request.path != "/livez" { dialer.token?.noteAccepted(token) }
+                if let token, response.followsAuthentication, request.path != "/livez" {
+                    dialer.token?.noteAccepted(token)
+                }
                 return response
             }
         }

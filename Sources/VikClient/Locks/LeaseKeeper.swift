@@ -59,7 +59,8 @@ final class LeaseKeeper: Sendable {
         let isRevoked = await Task(executorPreference: pool.executor) { await self.revoke(within: time) }.value
         if !isRevoked { pool.revokeEventually(lease) }
         if !isRevoked, deservesWarning {
-            pool.dialer.logger?.warning("could not revoke lease \(lease.id), so its keys may stay until it expires")
+            pool.dialer.logger?.warning(
+                "could not revoke lease \(lease.id), so its keys stay until a retry succeeds or it expires")
         }
         return try result.get()
     }

@@ -84,7 +84,7 @@ struct WatchReader: Sendable {
 
     /// The next line for the caller. Whenever a stream ends, it continues at the next endpoint.
     private mutating func receive() async throws(VikError) -> WatchLine {
-        // A new stream shows the cluster that this client has moved to a new token.
+        // A new stream shows the cluster that this client has moved to a new secret.
         if position != nil, received.readableBytes == 0, await hasOutdatedToken() { connection.take()?.close() }
         while true {
             if connection == nil { try await connect() }
@@ -221,11 +221,12 @@ struct WatchReader: Sendable {
         return status >= 500 || isFromKnownProxy
     }
 
-    /// Whether the token's file has a successor for that of the stream.
+    /// Whether the file has a new secret for the stream's token. Another token may not be allowed to continue it.
     private func hasOutdatedToken() async -> Bool {
         guard let shared = dialer.token, shared.followsFile else { return false }
         try? await shared.obtain(until: .now + maxAttempt, on: dialer.group.any())
-        return shared.value != token
+        let current: String = shared.value
+        return current != token && current.prefix { $0 != "." } == token?.prefix { $0 != "." }
     }
 
     /// Begins a stream at the current endpoint.

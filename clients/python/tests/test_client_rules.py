@@ -340,8 +340,8 @@ def test_a_client_does_not_return_to_a_token_that_it_has_left(start, guarded_nod
     file.write_text(token_command("create", "a" + key[:8], "-allow", f"read:{key}/old"))
     client = start([url], token_file=file)
     assert client("get", key + "/old") == "missing"
-    file.write_text(token_command("create", "b" + key[:8], "-allow", f"read:{key},write:{key}"))
-    assert client("increment", key) == "1"
+    file.write_text(token_command("create", "b" + key[:8], "-allow", f"read:{key}"))
+    assert client("get", key) == "missing"
     token_command("delete", "b" + key[:8])
     assert client("get", key + "/old") == "error unauthorized"
 

@@ -70,7 +70,7 @@ class Client:
     It connects on first use, follows the leader, and retries at other nodes until `timeout`. A retried write is applied
     only once. Keys and values are str or bytes, and durations are seconds or a timedelta.
 
-    Its locks, leases, registrations and mirrors share up to three threads, which end after five idle seconds.
+    Its locks, leases, registrations and mirrors share up to four threads, which end after five idle seconds.
 
     Args:
         endpoints: URLs such as "http://node1:8080". List every node, or one load balancer: no other address is ever

@@ -88,6 +88,7 @@ class LeaseKeeper:
                 await Operations(router).revoke_lease(self.id)
                 contact.last_revocation = now()
         except Error as error:
-            logger.warning("could not revoke lease %d, so its keys may stay until it expires: %s", self.id, error)
+            outlook = "a retry succeeds or it expires" if is_temporary(error) else "it expires"
+            logger.warning("could not revoke lease %d, so its keys stay until %s: %s", self.id, outlook, error)
             if is_temporary(error):
                 releases.retry(self.id)

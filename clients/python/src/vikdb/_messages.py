@@ -108,6 +108,11 @@ class Response:
         return self.status in (429, 502, 503, 504) or "retry-after" in self.headers
 
     @property
+    def follows_authentication(self) -> bool:
+        """Whether a node sends this status only for a valid token."""
+        return self.status in (200, 304, 403, 404, 409, 412)
+
+    @property
     def retry_after(self) -> float:
         text = self.headers.get("retry-after", "")
         return float(text) if text.isdecimal() else 0

@@ -209,7 +209,7 @@ class Router:
                 self.distrust(attempt.endpoint)
             raise
         response.turn = attempt.turn
-        if response.status == 200:
+        if response.follows_authentication:
             self.settings.token.note_accepted(token)
         if isinstance(response, Stream):
             response.token = token

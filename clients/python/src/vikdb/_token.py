@@ -49,6 +49,11 @@ class Token:
         previous = self._previous
         return previous if previous and now() < self._fallback_until else self._latest
 
+    def is_outdated(self, text: str | None) -> bool:
+        """Whether there is a new secret for the token of a stream. Another token may not be allowed to continue it."""
+        current = self.current()
+        return bool(current and text and current != text and current.partition(".")[0] == text.partition(".")[0])
+
     def note_accepted(self, text: str | None) -> None:
         if self._previous and text == self._latest:
             self._previous = None

@@ -119,8 +119,8 @@ class WatchReader:
 
     async def _receive(self) -> Json:
         deadline = now() + self._router.timeout
-        # A new stream shows the cluster that this client has moved to a new token.
-        if self._stream and self.has_position and self._stream.token != self._router.settings.token.current():
+        # A new stream shows the cluster that this client has moved to a new secret.
+        if self._stream and self.has_position and self._router.settings.token.is_outdated(self._stream.token):
             self.close()
         while True:
             stream = self._stream = self._stream or await self._open()

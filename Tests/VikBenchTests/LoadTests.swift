@@ -7,7 +7,7 @@ import VikBench
     private let workload = Workload(valueSize: 9, seed: 1, folder: nil)
 
     /// A command ends with its value.
-    private func value(_ write: Write) -> [UInt8] {
+    private func value(_ write: WorkloadPut) -> [UInt8] {
         Array(workload.command(write).readableBytesView.suffix(9))
     }
 

@@ -40,14 +40,14 @@ final class DirectClients: SystemUnderTest {
         }
     }
 
-    private func proposal(_ write: Write, _ requestID: UInt64) -> Proposal {
+    private func proposal(_ write: WorkloadPut, _ requestID: UInt64) -> Proposal {
         let command = workload.command(write)
         guard let versions else { return Proposal(command: command) }
         keys[requestID] = write.key
         let condition = Transaction.Condition(
             key: workload.key(write.key), .number(.version, .equal, [versions[write.key]?.rawValue ?? 0]))
         // One put fits into an entry, and without an idempotency key nothing is hashed.
-        return try! VikWire.Write(.command(command, conditions: [condition])).sealed { _ in [] }
+        return try! Write(.command(command, conditions: [condition])).sealed { _ in [] }
     }
 
     private func receive(_ replies: [Reply<WriteOutcome>], _ waited: TimeAmount) {

@@ -25,13 +25,13 @@ package final class Ledger {
     var keys: Range<Int> { acknowledged.indices }
 
     /// The next write, with a unique number.
-    package func write(to key: Int) -> Write {
+    package func write(to key: Int) -> WorkloadPut {
         lastNumber += 1
-        return Write(key: key, number: lastNumber)
+        return WorkloadPut(key: key, number: lastNumber)
     }
 
     /// Records the outcome of one attempt.
-    package func record(_ outcome: Outcome, of write: Write) {
+    package func record(_ outcome: Outcome, of write: WorkloadPut) {
         switch outcome {
         case .acknowledged:
             if acknowledged[write.key] == 0 { acknowledgedKeys += 1 }

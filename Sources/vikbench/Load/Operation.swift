@@ -1,6 +1,6 @@
 /// One request of a client.
 package enum Operation: Equatable {
-    case put(Write)
+    case put(WorkloadPut)
     /// A linearizable read at one of the nodes, or for nil at the node that takes the puts.
     case get(key: Int, node: Int?)
 }

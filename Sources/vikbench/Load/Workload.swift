@@ -3,7 +3,7 @@ import VikDB
 import VikWire
 
 /// One put. Its value begins with its unique number.
-package struct Write: Equatable {
+package struct WorkloadPut: Equatable {
     package let key: Int
     let number: UInt64
 }
@@ -52,7 +52,7 @@ package struct Workload: Sendable {
     }
 
     /// The encoded ``Command``.
-    package func command(_ write: Write) -> ByteBuffer {
+    package func command(_ write: WorkloadPut) -> ByteBuffer {
         var command = commandTemplate
         let start = Command.headerBytes + Command.operationHeaderBytes
         command.set48Bits(scrambled(write.key), at: start)
@@ -79,7 +79,7 @@ package struct Workload: Sendable {
     }
 
     /// The body of a put in the HTTP API.
-    func body(_ write: Write) -> ByteBuffer {
+    func body(_ write: WorkloadPut) -> ByteBuffer {
         let stamp = sixBytes(write.number)
         var digits = ByteBuffer()
         Base64.encode(stamp.span, into: &digits)

@@ -215,7 +215,7 @@ package enum ClusterRecord: Equatable {
         }
     }
 
-    /// Whether only a cluster at ``/VikWire/Level/slots`` has such a record. It decodes nothing, for the sake of merges.
+    /// Whether only a cluster at ``/VikWire/Level/slots`` has such a record. For merges, it decodes nothing.
     static func needsSlots(key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) -> Bool {
         switch key.first.flatMap(Tag.init) {
         case .slot, .listedSlot, .slotMemory, .ownedSlot, .slotShare: true

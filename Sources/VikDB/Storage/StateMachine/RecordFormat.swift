@@ -30,9 +30,8 @@ enum RecordFormat {
         stored.first == TransactionEffects.layoutWithEtcdVersions
     }
 
-    /// - Parameter key: an internal key.
-    static func needsSlots(_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) -> Bool {
-        key[0] == KeySpace.system.rawValue && ClusterRecord.needsSlots(key: InternalKey.userKey(key), value)
+    static func needsSlots(ofRecord key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) -> Bool {
+        ClusterRecord.needsSlots(key: key, value)
     }
 
     /// What a flush or a merge writes in place of this internal key's value on a full disk; nil if it keeps the value.

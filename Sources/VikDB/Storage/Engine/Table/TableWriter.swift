@@ -84,7 +84,9 @@ final class TableWriter {
         data.add(key, value)
         properties.add(key, value)
         if Self.hasEtcdVersion(key, value) { version = max(version, TableFooter.versionWithEtcdVersions) }
-        if RecordFormat.needsSlots(key, value) { version = TableFooter.version }
+        if key[0] == KeySpace.system.rawValue, RecordFormat.needsSlots(ofRecord: InternalKey.userKey(key), value) {
+            version = TableFooter.version
+        }
         if data.bytes >= blockBytes { try finishDataBlock() }
     }
 

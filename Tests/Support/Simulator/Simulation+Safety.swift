@@ -176,16 +176,17 @@ extension Simulation {
         // Every acknowledgement in the entry's term went to this leader, so it refers to this very entry. A membership
         // change may have been proposed in the same turn, after the commit.
         let before = process.seenConfiguration
+        func claimsEntry(_ member: MemberID) -> Bool {
+            member == core.id ? core.applicable >= entry.index : hasAcknowledged(entry, member)
+        }
         var holders = 0
         for configuration in [core.configuration, before].compactMap({ $0 }) {
             let quorum = configuration.voterCount / 2 + 1
-            holders = configuration.voters.count { voter in
-                voter.id == core.id ? core.applicable >= entry.index : hasAcknowledged(entry, voter.id)
-            }
+            holders = configuration.voters.count { claimsEntry($0.id) }
             guard holders >= quorum else { continue }
             // Machines taken from a former cluster have different disks now.
             if chance(5), !process.node.isFormer {
-                try lookUpOnDisks(entry, of: voters(of: configuration).nodes, quorum)
+                try lookUpOnDisks(entry, of: voters(of: configuration).nodes, quorum, claimsEntry)
             }
             return
         }
@@ -200,14 +201,14 @@ extension Simulation {
     }
 
     /// A committed entry survives a power loss of all nodes at this very moment.
-    private func lookUpOnDisks(_ entry: Entry, of voters: [SimulatedNode], _ quorum: Int) throws(Violation) {
+    private func lookUpOnDisks(
+        _ entry: Entry, of voters: [SimulatedNode], _ quorum: Int, _ claimsEntry: (MemberID) -> Bool
+    ) throws(Violation) {
         coverage[.durabilityChecks] += 1
         let holders = voters.count { node in
             guard !node.hasLostDisk else { return hasAcknowledged(entry, node.member) }
             // A log in which a test has flipped a bit does not open, whatever was synced.
-            guard let recovered = durableLog(on: node.disk) else {
-                return hasPlantedFault && hasAcknowledged(entry, node.member)
-            }
+            guard let recovered = durableLog(on: node.disk) else { return hasPlantedFault && claimsEntry(node.member) }
             let run = recovered.termRuns.last { $0.firstIndex <= entry.index }
             if recovered.lastIndex >= entry.index, run?.term == entry.term { return true }
             // Compacted, or part of a snapshot.

@@ -78,7 +78,6 @@ package enum ClusterRecord: Equatable {
         case labelRange = 0x77
         case timeLabel = 0x78
         case labelRuns = 0x79
-        /// New tags sort after the configuration, from whose level an older build learns why it does not know them.
         case slotMemory = 0x7a
     }
 

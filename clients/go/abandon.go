@@ -16,8 +16,8 @@ const (
 	minRound int = 3
 )
 
-// silenceJudge adds up the silence that callers meet who each give up too soon to blame the node.
-type silenceJudge struct {
+// silenceTracker adds up the waits of callers whose deadlines are too short to show that a node has failed.
+type silenceTracker struct {
 	// How many nodes to leave before the network is the likelier cause.
 	round int
 
@@ -27,35 +27,35 @@ type silenceJudge struct {
 	departures                int
 }
 
-func (j *silenceJudge) noteResponse() {
-	j.mutex.Lock()
-	defer j.mutex.Unlock()
-	j.respondedAt, j.waitingSince, j.departures = time.Now(), time.Time{}, 0
+func (t *silenceTracker) noteResponse() {
+	t.mutex.Lock()
+	defer t.mutex.Unlock()
+	t.respondedAt, t.waitingSince, t.departures = time.Now(), time.Time{}, 0
 }
 
-// condemns reports whether to leave the node, after a caller has waited for it in vain since began.
-func (j *silenceJudge) condemns(began time.Time, limit time.Duration) bool {
-	j.mutex.Lock()
-	defer j.mutex.Unlock()
-	if began.Before(j.respondedAt) {
-		began = j.respondedAt
+// shouldLeave reports whether to leave the node, after a caller has waited for it in vain since began.
+func (t *silenceTracker) shouldLeave(began time.Time, limit time.Duration) bool {
+	t.mutex.Lock()
+	defer t.mutex.Unlock()
+	if began.Before(t.respondedAt) {
+		began = t.respondedAt
 	}
-	if j.waitingSince.IsZero() || began.Before(j.waitingSince) {
-		j.waitingSince = began
+	if t.waitingSince.IsZero() || began.Before(t.waitingSince) {
+		t.waitingSince = began
 	}
-	if rounds := j.departures / j.round; rounds > 0 {
+	if rounds := t.departures / t.round; rounds > 0 {
 		limit = least(time.Duration(rounds)*time.Second, maxSilence)
 	}
-	if time.Since(j.waitingSince) < limit {
+	if time.Since(t.waitingSince) < limit {
 		return false
 	}
-	j.waitingSince, j.departures = time.Time{}, j.departures+1
+	t.waitingSince, t.departures = time.Time{}, t.departures+1
 	return true
 }
 
 // giveUp is for a caller who has waited in vain since began.
 func (c *Client) giveUp(a *attempt, began time.Time, limit time.Duration) {
-	if !c.isCurrent(a.route) || !c.judge.condemns(began, limit) {
+	if !c.isCurrent(a.route) || !c.silence.shouldLeave(began, limit) {
 		return
 	}
 	// A new connection that is slow says nothing against those that others have made.
@@ -114,7 +114,8 @@ func (c *Client) runOn(used *route, done <-chan struct{}, cancel context.CancelF
 		case <-done:
 		case <-limit.Done():
 			cancel()
-			if <-done; c.isCurrent(used) {
+			<-done
+			if c.isCurrent(used) {
 				c.movePast(used)
 			}
 		}

@@ -27,9 +27,9 @@ type Client struct {
 	// Renewals and releases have connections of their own, so that other calls cannot cost a lock.
 	calls, upkeep, polls, queues, streams *pool
 
-	slots slotStack
-	route atomic.Pointer[route]
-	judge silenceJudge
+	slots   slotStack
+	route   atomic.Pointer[route]
+	silence silenceTracker
 	// Each holds a value for each exchange or dial that has outlived its caller, or for a release that is retried.
 	abandoned, lateRelease chan struct{}
 	// Until then, followers are asked to forward writes, because their redirects were of no use.
@@ -58,15 +58,17 @@ func New(config Config) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	if c.transport = (poolTransport{}); config.WrapTransport != nil {
+	c.transport = poolTransport{}
+	if config.WrapTransport != nil {
 		c.transport = config.WrapTransport(c.transport)
 	}
 	dialer := &dialer{tls: source, endpoints: len(c.endpoints)}
 	descriptors := descriptorLimit()
 	c.abandoned = make(chan struct{}, least(maxAbandoned, descriptors/8))
 	c.lateRelease = make(chan struct{}, 1)
-	if c.judge.round = len(c.endpoints); c.judge.round < minRound {
-		c.judge.round = minRound
+	c.silence.round = len(c.endpoints)
+	if c.silence.round < minRound {
+		c.silence.round = minRound
 	}
 	c.calls = newPool(c.endpoints, dialer, least(64, descriptors/4))
 	c.upkeep = newPool(c.endpoints, dialer, least(32, descriptors/8))

@@ -286,14 +286,15 @@ func TestEachAttemptUsesTheCallersTLSTokenAndTransport(t *testing.T) {
 func TestAWrapperThatDumpsAWriteDoesNotCountAsSendingIt(t *testing.T) {
 	url, requests := fakeNode(t, written)
 	cancelled, cancel := context.WithCancel(ctx)
-	db := must(vikdb.New(vikdb.Config{Endpoints: []string{url}, WrapTransport: func(http.RoundTripper) http.RoundTripper {
+	dump := func(http.RoundTripper) http.RoundTripper {
 		return transportFunc(func(request *http.Request) (*http.Response, error) {
 			must(httputil.DumpRequestOut(request, true))
 			cancel()
 			<-request.Context().Done()
 			return nil, request.Context().Err()
 		})
-	}}))
+	}
+	db := must(vikdb.New(vikdb.Config{Endpoints: []string{url}, WrapTransport: dump}))
 	defer db.Close()
 	err := failure(db.Put(cancelled, "a", make([]byte, 1<<20)))
 	expect(t, []any{errors.Is(err, vikdb.ErrOutcomeUnknown), len(requests())}, []any{false, 0})

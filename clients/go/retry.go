@@ -40,7 +40,7 @@ type call struct {
 	tried, gone       map[int]bool
 	failures, redials int
 	isForwarded       bool
-	hasReplacedToken  bool
+	tokenChanges      int
 	mayBeApplied      bool
 	// When the first attempt began that may have been applied.
 	openSince time.Time
@@ -158,11 +158,12 @@ func (k *call) try(ctx context.Context) (*reply, error) {
 	if reply == nil {
 		return nil, err
 	}
-	k.client.judge.noteResponse()
+	k.client.silence.noteResponse()
 	if reply.isFromNode() {
 		k.client.hasContact.Store(true)
 	}
-	if reply.token = token; reply.followsAuthentication() {
+	reply.token = token
+	if reply.followsAuthentication() {
 		k.client.token.noteAccepted(token)
 	}
 	isDenied := reply.status == http.StatusUnauthorized || reply.status == http.StatusForbidden
@@ -170,8 +171,8 @@ func (k *call) try(ctx context.Context) (*reply, error) {
 	case reply.status == http.StatusOK && (reply.isFromNode() || reply.stream != nil),
 		reply.status == http.StatusNotModified && k.pollTime > 0:
 		return reply, nil
-	case isDenied && !k.hasReplacedToken && k.client.token.replace(ctx, k.deadline, token, reply.status):
-		k.hasReplacedToken = true
+	case isDenied && k.tokenChanges < maxTokenChanges && k.client.token.replace(ctx, k.deadline, token, reply.status):
+		k.tokenChanges++
 		return nil, nil
 	case reply.status == http.StatusTemporaryRedirect, reply.Code == "leader_unreachable" && k.couldForward():
 		k.redirect(reply.header.Get("Location"))
@@ -188,19 +189,23 @@ func (k *call) exchange(ctx context.Context, a *attempt) (result *reply, err err
 	}
 	isAbandoned := false
 	abandon := func() {
+		isAbandoned = true
 		limit := suspiciousSilence
-		if isAbandoned = true; ctx.Err() == nil {
-			limit, k.reason = 0, fmt.Sprintf("%s: %v", k.endpoint(), errSilent)
+		if ctx.Err() == nil {
+			// The call's own timeout has passed.
+			limit = 0
+			k.reason = fmt.Sprintf("%s: %v", k.endpoint(), errSilent)
 		}
 		k.client.giveUp(a, began.Add(k.pollTime), limit)
 	}
-	switch isBrief := k.failures == 0 && k.deadline.Sub(began) < k.silence; {
+	isBrief := k.failures == 0 && k.deadline.Sub(began) < k.silence
+	switch {
 	case k.isStream || k.pollTime > 0 || ctx.Done() == nil && !isBrief:
 		if result, err = a.run(ctx); err != nil && ctx.Err() != nil {
 			abandon()
 		}
 	case isBrief:
-		// The timeout is no measure of the node either.
+		// A timeout that is too short to judge the node is treated like a caller's deadline.
 		waiting, cancel := context.WithDeadline(ctx, k.deadline)
 		defer cancel()
 		a.deadline = time.Time{}

@@ -15,6 +15,8 @@ const (
 	tokenLifetime time.Duration = 5 * time.Second
 	// How long the previous token stands in for a new one that is rejected, before that gets another try.
 	fallbackTime time.Duration = time.Minute
+	// A call may try the file's new token, and then the previous one.
+	maxTokenChanges int = 2
 )
 
 var (
@@ -67,7 +69,8 @@ func (t *token) readFile() (string, error) {
 
 // reload needs the mutex. It keeps the token if the file is missing or half written.
 func (t *token) reload() {
-	if t.readAt = time.Now(); t.file.path == "" || !t.file.canBeReread() {
+	t.readAt = time.Now()
+	if t.file.path == "" || !t.file.canBeReread() {
 		return
 	}
 	if text, err := t.readFile(); err == nil && text != t.latest {

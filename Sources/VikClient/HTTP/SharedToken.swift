@@ -23,6 +23,8 @@ final class SharedToken: Sendable {
         }
     }
 
+    /// A call may try the file's new token, and then the previous one.
+    static let maxChanges: Int = 2
     /// A token file is read again for a request that comes this long after the last read.
     private static let lifetime: Duration = .seconds(5)
     /// How long the previous token stands in for a new one that is rejected, before that gets another try.

@@ -9,7 +9,7 @@ final class AbandonedAttempts: Sendable {
     }
 
     private struct State {
-        var judge = SilenceJudge()
+        var silence = SilenceTracker()
         var pending: [Attempt] = []
         /// Those whose nodes have responded after all.
         var spare: [NodeConnection] = []
@@ -46,25 +46,27 @@ final class AbandonedAttempts: Sendable {
         }
     }
 
-    /// Its node has responded lately, so it also serves a later turn.
+    /// Behind a load balancer, a connection of an earlier route may lead to the node that has failed since. It is used
+    /// only if its node has just responded.
     func takeConnection(to target: APITarget, route: String?) -> NodeConnection? {
         let connection: NodeConnection? = state.withLock { state in
-            state.spare.lastIndex { $0.target == target && $0.isOpen }.map { state.spare.remove(at: $0) }
+            state.spare.removeAll { $0.route != route && .now - $0.respondedAt >= RequestRouter.maxIdle }
+            return state.spare.lastIndex { $0.target == target && $0.isOpen }.map { state.spare.remove(at: $0) }
         }
         connection?.route = route
         return connection
     }
 
-    func noteResponse(at now: Instant) { state.withLock { $0.judge.noteResponse(at: now) } }
+    func noteResponse(at now: Instant) { state.withLock { $0.silence.noteResponse(at: now) } }
 
     /// Whether to leave the node, after a caller has waited for it in vain.
-    func condemnsNode(silentSince start: Instant, limit: Duration, endpointCount: Int) -> Bool {
-        state.withLock { $0.judge.condemns(from: start, to: .now, limit: limit, endpointCount: endpointCount) }
+    func shouldLeaveNode(silentSince start: Instant, limit: Duration, endpointCount: Int) -> Bool {
+        state.withLock { $0.silence.shouldLeave(from: start, to: .now, limit: limit, endpointCount: endpointCount) }
     }
 }
 
-/// Adds up the silence that callers meet who each give up too soon to blame the node.
-private struct SilenceJudge {
+/// Adds up the waits of callers whose deadlines are too short to show that a node has failed.
+private struct SilenceTracker {
     /// A single endpoint may be a load balancer with this many nodes.
     private static let minRound: Int = 3
 
@@ -80,7 +82,7 @@ private struct SilenceJudge {
         departures = 0
     }
 
-    mutating func condemns(from start: Instant, to now: Instant, limit: Duration, endpointCount: Int) -> Bool {
+    mutating func shouldLeave(from start: Instant, to now: Instant, limit: Duration, endpointCount: Int) -> Bool {
         // The client has left that node already.
         if let departedAt, start < departedAt { return false }
         let start: Instant = max(start, respondedAt ?? start)

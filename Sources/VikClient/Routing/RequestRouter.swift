@@ -33,7 +33,7 @@ struct RequestRouter: Sendable {
     /// be unreachable from here; the follower can then forward the write.
     private static let maxDetour = Duration.milliseconds(400)
     /// How long a connection may be idle before a write needs another probe.
-    private static let maxIdle = Duration.seconds(1)
+    static let maxIdle = Duration.seconds(1)
     /// How long callers may give up on a node, without any response in between, before the client leaves it.
     private static let suspiciousSilence = Duration.milliseconds(100)
     /// How long writes are forwarded after a redirect has failed.
@@ -83,7 +83,7 @@ struct RequestRouter: Sendable {
     func firstAttempt(within timeout: Duration) -> Duration { min(maxAttempt, max(timeout / 4, Self.minAttempt)) }
 
     /// Retries a request until a node gives a final response, the deadline passes or the task is cancelled. A rejected
-    /// token is replaced once.
+    /// token is replaced if there is another.
     ///
     /// - Parameters:
     ///   - isStrict: if false, every endpoint gets a full attempt even after the deadline.
@@ -104,14 +104,15 @@ struct RequestRouter: Sendable {
             silence: isStrict ? firstAttempt(within: deadline - start) : maxAttempt, maxAttempt: maxAttempt)
         let tokenDeadline = isStrict ? deadline : max(deadline, start + maxAttempt)
         try await dialer.token?.obtain(until: tokenDeadline, on: dialer.group.any())
-        var mayReplaceToken: Bool = true
+        var tokenChanges = 0
         while !call.isOver {
             call.beginAttempt(at: .now)
             let outcome = try await attempt(&call)
             if case .responded(let response) = outcome {
-                if response.isDenial, Swift.exchange(&mayReplaceToken, with: false),
+                if response.isDenial, tokenChanges < SharedToken.maxChanges,
                     await dialer.replaceToken(after: response, until: tokenDeadline)
                 {
+                    tokenChanges += 1
                     continue
                 }
                 if response.status == 410, choosesKey { slot = IdempotencySlot() }
@@ -141,7 +142,7 @@ struct RequestRouter: Sendable {
             let start: Instant = call.attemptStart + call.request.pollTime
             let isSuspect: Bool =
                 abandoned.review(on: route)
-                || abandoned.condemnsNode(silentSince: start, limit: limit, endpointCount: endpoints.count)
+                || abandoned.shouldLeaveNode(silentSince: start, limit: limit, endpointCount: endpoints.count)
             if isSuspect { moveOn() }
             return .giveUp
         }

@@ -153,7 +153,7 @@ struct WatchReader: Sendable {
             endpointCount: endpoints.count, first: current, deadline: hasBegun ? nil : deadline,
             triesEveryEndpoint: !isStrict)
         try await dialer.token?.obtain(until: max(deadline, .now + maxAttempt), on: dialer.group.any())
-        var mayReplaceToken: Bool = true
+        var tokenChanges = 0
         while !Task.isCancelled {
             let limit = waitLimit(for: schedule, deadline: deadline)
             do throws(StreamFailure) {
@@ -171,9 +171,10 @@ struct WatchReader: Sendable {
                     if rejection.code == .gone {
                         endpointsWithoutEntries.insert(current)
                     } else if !error.isTemporary, !outlasts(rejection, status: response.status) {
-                        guard rejection.isDenial, exchange(&mayReplaceToken, with: false),
+                        guard rejection.isDenial, tokenChanges < SharedToken.maxChanges,
                             await dialer.replaceToken(after: response, until: .now + maxAttempt)
                         else { throw rejection }
+                        tokenChanges += 1
                         continue
                     }
                 }

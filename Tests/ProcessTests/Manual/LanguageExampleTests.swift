@@ -160,20 +160,24 @@ extension ProcessTests {
             #expect(run.output == "false true\n9007199254740993 -1\nbrief\nlimit\n2\n", "\(run.errors)")
         }
 
-        @Test func importingTheNodeClientRunsNothingAndItsPutReturnsTheVersion() throws {
+        @Test func importingExampleMjsDoesNotRunItsDemo() throws {
             let node = try SingleNode()
             let shell = CommandShell(node)
             defer { extendLifetime((node, shell)) }
             _ = try Self.prepare("node", to: shell, at: node.process.apiPort)
-            let program = """
-                import { VikDB } from "./example.mjs";
-                const db = new VikDB(["http://127.0.0.1:\(node.process.apiPort)"]);
+            TextFile.write(#"import "./example.mjs";"#, to: shell.path("program.mjs"))
+            let run = try shell.run(
+                "env -u VIKDB_ENDPOINTS timeout 100 node program.mjs </dev/null && vikdb scan -count")
+            #expect(run.output == "0\n", "\(run.errors)")
+        }
+
+        @Test func nodePutReturnsTheETagForTheNextCondition() throws {
+            let code = """
                 const first = { "If-Match": await db.put("k", "1") };
                 const second = await db.put("k", "2", first);
                 console.log(second === (await db.get("k")).etag, await db.put("k", "3", first));
                 """
-            TextFile.write(program, to: shell.path("program.mjs"))
-            let run = try shell.run("timeout 100 node program.mjs </dev/null && vikdb scan")
+            let run = try Self.run("node", code)
             #expect(run.output == "true null\nk\t2\n", "\(run.errors)")
         }
 

@@ -2,6 +2,7 @@
 
 import gzip
 import os
+import random
 import re
 import socket
 import subprocess
@@ -90,6 +91,23 @@ def test_a_node_that_always_responds_too_late_is_left(start, cluster):
         first.is_flowing.clear()
         threading.Timer(0.3, first.is_flowing.set).start()
         assert int(client("hurried_gets", "a", 200, 10)) >= 6
+
+
+@pytest.mark.real_time
+def test_the_connections_of_cancelled_calls_do_not_lead_a_retry_back_to_a_frozen_node(start):
+    with Cluster() as cluster:
+        leader = cluster.leader()
+        follower = next(node for node in cluster.nodes if node is not leader)
+        with ConnectionBalancer(cluster, only=follower) as balancer:
+            client = start(balancer.endpoints, timeout=6, detects_races=False)
+            balancer.delay = 0.5
+            assert client("crowded_gets", "a", 100, 10) == "0"
+            balancer.delay = 0
+            time.sleep(1)
+            assert client("get", "a") == "missing"
+            follower.freeze()
+            balancer.only = leader
+            assert client("get", "a") == "missing"
 
 
 @pytest.mark.real_time
@@ -329,9 +347,58 @@ def test_a_client_that_only_mirrors_moves_to_a_new_secret(start, guarded_node, k
     file.write_text(token_command("create", name, "-allow", f"read:{key}"))
     client = start([url], token_file=file)
     assert client("follow", key) == "ok"
-    file.write_text(token_command("rotate", name))
-    eventually(lambda: not re.search(f"{name}.*new secret not used", token_command("list")))
+    secret = token_command("rotate", name)
+    unused = re.compile(f"{name}.*new secret not used")
+    assert unused.search(token_command("list"))
+    file.write_text(secret)
+    eventually(lambda: not unused.search(token_command("list")))
     assert client.warnings == []
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_a_call_gets_401_only_if_neither_the_files_token_nor_the_last_accepted_one_is_valid(
+    start, fake_node, tmp_path, seed
+):
+    generator = random.Random(seed)
+    file = tmp_path / "token"
+    in_file = last_accepted = "app.0"
+    valid = {in_file}
+    is_forbidden = False
+    # The last accepted token and all that the file has had since then.
+    permitted = [in_file]
+    unexpected = []
+
+    def respond(request):
+        nonlocal last_accepted
+        token = request.headers["Authorization"].removeprefix("Bearer ")
+        if token not in permitted:
+            unexpected.append(token)
+        elif token in valid:
+            last_accepted = token
+            del permitted[: permitted.index(token)]
+        if token not in valid:
+            return failure(401, "unauthorized")
+        return failure(403, "forbidden") if is_forbidden else failure(404, "key_not_found")
+
+    file.write_text(in_file)
+    client = start([fake_node(respond).url], token_file=file)
+    assert client("get", "a") == "missing"
+    for step in range(1, 300):
+        if generator.random() < 0.5:
+            in_file = f"app.{step}"
+            permitted.append(in_file)
+            file.write_text(in_file)
+            if generator.random() < 0.5:
+                valid.add(in_file)
+        if generator.random() < 0.2:
+            valid.discard(generator.choice(permitted))
+        # A denial makes the client read the file at once.
+        is_forbidden = generator.random() < 0.5
+        has_valid_token = in_file in valid or last_accepted in valid
+        result = client("get", "a")
+        if has_valid_token:
+            assert result == ("error forbidden" if is_forbidden else "missing"), f"step {step}"
+        assert unexpected == [], f"step {step}"
 
 
 def test_a_client_does_not_return_to_a_token_that_it_has_left(start, guarded_node, key, tmp_path):

@@ -195,14 +195,14 @@ def cancel_after(route, began, seconds):
 def test_brief_silences_add_up_unless_a_response_comes_between():
     route = Route([A, B, C])
     cancel_after(route, 0, 0.06)
-    route.judge.note_response(0.06)
+    route.silence.note_response(0.06)
     assert [cancel_after(route, began, 0.06) for began in (0.06, 0.12, 0.18)] == [A, A, B]
 
 
 def test_each_round_without_a_response_allows_the_nodes_another_second():
     route = Route([A, B, C])
     assert [cancel_after(route, step / 4, 0.25) for step in range(8)] == [A, B, C, A, A, A, A, B]
-    route.judge.note_response(2)
+    route.silence.note_response(2)
     assert [cancel_after(route, began, 0.25) for began in (2, 3)] == [B, C]
 
 

@@ -107,7 +107,7 @@ class Call:
 
     def accept(self, response: Response, now: float) -> bool:
         """Returns whether the request has succeeded."""
-        self._route.judge.note_response(now)
+        self._route.silence.note_response(now)
         if response.status == 304 or response.status == 200 and (response.fields or response.is_stream):
             return True
         if response.status == 307 or response.code == "leader_unreachable" and self._could_forward:
@@ -162,7 +162,10 @@ class Call:
         began = self._began + self._request.poll_time
         if not route.is_at(self._position, self._turn):
             return False
-        return route.judge.condemns(began, now, limit, len(route.endpoints)) and route.leave(self._position, self._turn)
+        should_leave = route.silence.should_leave(began, now, limit, len(route.endpoints))
+        if should_leave:
+            route.move_past(self._position, self._turn)
+        return should_leave
 
     def time_out(self, reason: str, now: float, *, was_sent: bool) -> bool:
         """Like `abandon`, for a brief attempt at the call's deadline."""

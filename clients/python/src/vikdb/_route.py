@@ -16,8 +16,8 @@ MAX_SILENCE = 3.0
 MIN_ROUND = 3
 
 
-class SilenceJudge:
-    """Adds up the silence that callers meet who each give up too soon to blame the node."""
+class SilenceTracker:
+    """Adds up the waits of callers whose deadlines are too short to show that a node has failed."""
 
     def __init__(self) -> None:
         self._responded_at = -math.inf
@@ -30,7 +30,7 @@ class SilenceJudge:
         self._waiting_since = math.inf
         self._departures = 0
 
-    def condemns(self, began: float, now: float, limit: float, endpoints: int) -> bool:
+    def should_leave(self, began: float, now: float, limit: float, endpoints: int) -> bool:
         """Whether to leave the node, after a caller has waited for it in vain."""
         self._waiting_since = min(self._waiting_since, max(began, self._responded_at))
         # Once all nodes were left, the network is the likelier cause.
@@ -59,14 +59,14 @@ class Route:
     forward_until: float = 0
     history_start: int = 0
     history_searched_at: float = 0
-    judge: SilenceJudge = field(default_factory=SilenceJudge, compare=False)
+    silence: SilenceTracker = field(default_factory=SilenceTracker, compare=False)
 
     @property
     def endpoints_in_turn(self) -> list[Endpoint]:
         return self.endpoints[self.position :] + self.endpoints[: self.position]
 
     def copy(self) -> "Route":
-        return replace(self, judge=SilenceJudge())
+        return replace(self, silence=SilenceTracker())
 
     def is_at(self, position: int, turn: int) -> bool:
         return (self.position, self.turn) == (position, turn)

@@ -18,6 +18,7 @@ from ._retry import Attempt, Call
 from ._route import MAX_SILENCE, Route
 from ._runtime import AsyncioRuntime, Runtime
 from ._settings import Settings
+from ._token import MAX_TOKEN_CHANGES
 from ._turnstile import Lane, Turnstile
 
 
@@ -162,7 +163,7 @@ class Router:
             self._pool.review_abandoned()
             # The route is read only now, because those ahead may have found a failed node.
             call = Call(request, self.route, began, self.timeout, self.max_silence)
-            may_replace_token = True
+            token_changes = 0
             while True:
                 if pause := call.pause(now()):
                     await self.runtime.sleep(pause)
@@ -172,10 +173,10 @@ class Router:
                     continue
                 if (
                     response.status in (401, 403)
-                    and may_replace_token
+                    and token_changes < MAX_TOKEN_CHANGES
                     and self.settings.token.replace(token, response.status)
                 ):
-                    may_replace_token = False
+                    token_changes += 1
                 elif call.accept(response, now()):
                     return response
         finally:

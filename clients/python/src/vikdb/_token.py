@@ -13,6 +13,8 @@ from ._log import WarnOnce, log
 LIFETIME = 5.0
 # How long the previous token stands in for a new one that is rejected, before that gets another try.
 FALLBACK_TIME = 60.0
+# A call may try the file's new token, and then the previous one.
+MAX_TOKEN_CHANGES = 2
 
 
 class Token:

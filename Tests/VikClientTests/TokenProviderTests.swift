@@ -32,10 +32,10 @@ import VikClient
         #expect(node.values(of: "Authorization") == ["Bearer app.old", "Bearer app.new"])
     }
 
-    @Test(arguments: [true, false]) func requestFailsAfterOneReplacementAtMost(isNew: Bool) async throws {
+    @Test(arguments: [true, false]) func requestFailsAfterTwoReplacementsAtMost(isNew: Bool) async throws {
         let node = try PlayedNode { _, _ in Self.denial }
         let db = client(node, token: "app.old") { isNew ? "app.\(UInt64.random(in: 0 ... .max))" : "app.old" }
         #expect(await #expect(throws: VikError.self) { try await db.get("k") }?.code == .unauthorized)
-        #expect(node.targets.count == (isNew ? 2 : 1))
+        #expect(node.targets.count == (isNew ? 3 : 1))
     }
 }

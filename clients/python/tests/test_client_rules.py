@@ -83,13 +83,14 @@ def test_hurried_writes_need_one_round_trip_again_after_a_pause(start, cluster, 
 
 
 @pytest.mark.real_time
-def test_a_node_that_always_responds_too_late_is_left(start, cluster):
+@pytest.mark.parametrize("pause", [0.3, 4])
+def test_a_node_that_always_responds_too_late_is_left(start, cluster, pause):
     leader = cluster.leader()
     with SlowLink(leader) as first, SlowLink(leader, round_trip=0.3) as slow, SlowLink(leader) as last:
         client = start([first.url, slow.url, last.url], detects_races=False)
         eventually(lambda: client("hurried_gets", "a", 200, 1) == "1")
         first.is_flowing.clear()
-        threading.Timer(0.3, first.is_flowing.set).start()
+        threading.Timer(pause, first.is_flowing.set).start()
         assert int(client("hurried_gets", "a", 200, 10)) >= 6
 
 

@@ -106,7 +106,8 @@ instruction-check: build
 ## Measures every interface beside etcd. ONLY=regex chooses rows, and FLAGS=--help lists more.
 measure: build
 	@scripts/prerequisites.sh measure
-	@PATH=/usr/bin:$$PATH scripts/build/python-tools.sh .build-measure h11==0.16.0
+	scripts/build/swift-build.sh --product VikScenarioDriver
+	@PATH=/usr/bin:$$PATH scripts/build/python-tools.sh .build-measure httptools==0.9.0
 	@.build-measure/bin/python -B scripts/measure/measure.py --only '$(ONLY)' $(FLAGS)
 
 ### Check VikDB with other programs

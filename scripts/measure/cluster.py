@@ -6,6 +6,7 @@ import re
 import shutil
 import signal
 import socket
+import ssl
 import subprocess
 import sys
 import tempfile
@@ -56,6 +57,8 @@ def end_at_signals():
 class Node:
     # The host that peers dial, and the one that the node listens on for them.
     dialled = listening = "127.0.0.1"
+    # How to reach it, if it serves HTTPS.
+    tls: ssl.SSLContext | None = None
 
     def __init__(self, number, directory, program):
         self.program = program
@@ -64,6 +67,14 @@ class Node:
         self.api, self.replication = free_port(), free_port()
         self.log_path = f"{directory}/{self.label}.log"
         self.process = None
+
+    @property
+    def client_port(self):
+        return self.api
+
+    @property
+    def url(self):
+        return f"{'https' if self.tls else 'http'}://127.0.0.1:{self.client_port}"
 
     def command(self, nodes):
         members = ",".join(f"{node.dialled}:{node.replication}" for node in nodes)
@@ -86,7 +97,8 @@ class Node:
 
     def request(self, method, path, body=None):
         """Returns the response body. Raises ValueError unless the status is 200."""
-        connection = http.client.HTTPConnection("127.0.0.1", self.api, timeout=10)
+        connection = (http.client.HTTPSConnection("127.0.0.1", self.api, timeout=10, context=self.tls) if self.tls
+                      else http.client.HTTPConnection("127.0.0.1", self.api, timeout=10))
         connection.request(method, path, body, {"Content-Type": "application/json"} if body else {})
         response = connection.getresponse()
         text = response.read().decode()

@@ -6,9 +6,10 @@ from cluster import Cluster, Node
 
 class EtcdNode(Node):
     def command(self, nodes):
-        client = f"http://127.0.0.1:{self.api}"
-        peer, dialled = (f"http://{host}:{self.replication}" for host in (self.listening, self.dialled))
-        members = ",".join(f"{node.label}=http://{node.dialled}:{node.replication}" for node in nodes)
+        client = self.url
+        scheme = "https" if self.tls else "http"
+        peer, dialled = (f"{scheme}://{host}:{self.replication}" for host in (self.listening, self.dialled))
+        members = ",".join(f"{node.label}={scheme}://{node.dialled}:{node.replication}" for node in nodes)
         return [self.program, "--name", self.label, "--data-dir", self.directory, "--initial-cluster", members,
                 "--listen-client-urls", client, "--advertise-client-urls", client, "--listen-peer-urls", peer,
                 "--initial-advertise-peer-urls", dialled, "--quota-backend-bytes", str(8 << 30), "--log-level", "error"]

@@ -14,10 +14,14 @@ from dataclasses import dataclass, field
 from cluster import Cluster, Node
 from rounds import Figures
 
-CPU, CLIENT_CPU, RATE = "CPU µs", "client's CPU µs", "per second"
+CPU, CLIENT_CPU, RATE, P99 = "CPU µs", "client's CPU µs", "per second", "p99 ms"
 # The most operations in a transaction on etcd's routes.
 BATCH = 128
 HERE = os.path.dirname(os.path.abspath(__file__))
+
+
+class CommandFailure(SystemExit):
+    pass
 
 
 def encoded(data: bytes) -> str:
@@ -36,9 +40,9 @@ class Store:
         address = f"127.0.0.1:{self.leader.api}"
         follower = next(node for node in self.cluster.nodes if node is not self.leader)
         self.variables |= {
-            "LEADER": address, "FOLLOWER": f"127.0.0.1:{follower.api}", "HERE": HERE,
-            "VIKDB_ENDPOINTS": f"http://{address}", "XDG_STATE_HOME": self.cluster.directory,
-            "ETCDCTL_ENDPOINTS": address, "ETCDCTL_COMMAND_TIMEOUT": "10m"}
+            "LEADER": address, "FOLLOWER": f"127.0.0.1:{follower.api}", "URL": self.leader.url, "HERE": HERE,
+            "VIKDB_ENDPOINTS": self.leader.url, "XDG_STATE_HOME": self.cluster.directory,
+            "ETCDCTL_ENDPOINTS": self.leader.url, "ETCDCTL_COMMAND_TIMEOUT": "10m"}
 
     def write(self, pairs: Sequence[tuple[bytes, bytes]]) -> int:
         """Returns the version after the last write."""
@@ -100,5 +104,5 @@ class Store:
             _, status, usage = os.wait4(process.pid, 0)
             if not (is_found if until else status == 0):
                 errors.seek(0)
-                raise SystemExit(f"{command} failed:\n{errors.read().decode(errors='replace')}")
+                raise CommandFailure(f"{command} failed:\n{errors.read().decode(errors='replace')}")
         return tail, usage.ru_utime + usage.ru_stime

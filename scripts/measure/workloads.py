@@ -10,13 +10,16 @@ from dataclasses import dataclass
 import load
 import values
 from rounds import Figures
-from store import CLIENT_CPU, CPU, RATE, Store, encoded
+from secure import enforce_access
+from store import P99, RATE, Store, encoded
 
 # The keys that requests over HTTP choose from.
 HTTP_KEYS = 10_000
 # The keys of each kind of value. With six kinds, the commands meet about 200,000.
 KIND_KEYS = 33_000
 ALL_KEYS = KIND_KEYS * len(values.KINDS)
+# The keys of the rows that copy or change a whole store.
+BULK_KEYS = 200_000
 FILES = 10_000
 WATCHERS, WATCHED_CHANGES = 500, 20
 
@@ -39,6 +42,8 @@ class Group:
     name: str
     fill: Callable[[Store], None]
     workloads: list[Workload]
+    # Whether the nodes encrypt their traffic.
+    is_secure: bool = False
 
 
 def command(text: str, items: int = 1, until: str | None = None, before: str = "") -> Work:
@@ -64,7 +69,8 @@ def generator(text: str, counts_client: bool = True) -> Work:
             return report["requests"], report.get("cpu", cpu) if counts_client else 0
 
         figures = store.measure(run)
-        return {CPU: figures[CPU], CLIENT_CPU: figures[CLIENT_CPU], RATE: report["requests"] / report["us"] * 1e6}
+        figures[RATE] = report["requests"] / report["us"] * 1e6
+        return figures | ({P99: report["p99"] / 1000} if "p99" in report else {})
 
     return work
 
@@ -148,6 +154,18 @@ def fill_for_commands(store: Store) -> None:
     store.write([(b"data/~end", b"end")])
 
 
+def fill_once(store: Store) -> None:
+    """A snapshot of etcd holds every version of a key, and a backup of VikDB only the last."""
+    store.write([(b"data/%06d" % number, value) for number, value in enumerate(values.mixed(BULK_KEYS))])
+
+
+def fill_with_lines(store: Store) -> None:
+    """Writes all keys twice, with values of one line. $FIRST and $SECOND are the versions between and after."""
+    for name in ("FIRST", "SECOND"):
+        pairs = [(b"data/%06d" % number, values.plain()) for number in range(BULK_KEYS)]
+        store.variables[name] = str(store.write(pairs))
+
+
 def fill_for_sync(store: Store) -> None:
     root = pathlib.Path(store.cluster.directory)
     lines = []
@@ -159,17 +177,41 @@ def fill_for_sync(store: Store) -> None:
     (root / "files.jsonl").write_text("".join(lines), encoding="ascii")
 
 
-def fill_for_go(store: Store) -> None:
+def fill_for_clients(store: Store) -> None:
     """Debian has etcd's client only as sources for GOPATH, so VikDB's is put there too."""
     fill_for_requests(store)
-    store.run('mkdir src && ln -s "$HERE/../../clients/go" src/vikdb && GO111MODULE=off GOPATH=$PWD:/usr/share/gocode '
+    store.run('mkdir src && ln -s "$CLIENTS/go" src/vikdb && GO111MODULE=off GOPATH=$PWD:/usr/share/gocode '
               'GOCACHE=$(realpath -m "$HERE/../../.build-go/cache") go build -o go-client "$HERE/go-client.go"')
 
 
-def go(operation: str, goroutines: int) -> Workload:
-    ours, peer = (generator(f"./go-client {system} $LEADER {operation} {goroutines} {HTTP_KEYS} $DURATION")
-                  for system in ("vikdb", "etcd"))
-    return Workload(f"{operation}, {goroutines} at once", ours, peer)
+def fill_for_secure_clients(store: Store) -> None:
+    fill_for_clients(store)
+    enforce_access(store, "key")
+
+
+def client_groups(language: str, program: str) -> list[Group]:
+    """The program takes the arguments of go-client.go. Its peer is etcd's client for Go, since Swift has none."""
+    def row(operation: str, callers: int, suffix: str = "") -> Workload:
+        name = {"mixed": "nine gets to a put", "put-if": "conditional put"}.get(operation, operation)
+        ours, peer = (generator(f"{start} $URL {operation} {callers} {HTTP_KEYS} $DURATION")
+                      for start in (program, "./go-client etcd"))
+        return Workload(f"{name}, {callers} at once{suffix}", ours, peer)
+
+    plain = [row(operation, callers) for operation in ("get", "put") for callers in (1, 8, 64, 512)]
+    secure = [row(operation, callers, ", HTTPS and a token") for operation in ("get", "put") for callers in (1, 64)]
+    return [Group(language, fill_for_clients, [*plain, row("mixed", 64), row("put-if", 64)]),
+            Group(language, fill_for_secure_clients, secure, is_secure=True)]
+
+
+def diff(name: str, keys: int) -> Workload:
+    return Workload(name, command("vikdb diff -prefix data/ -since $FIRST", keys),
+                    command("etcdctl get --prefix data/ --rev $FIRST >old && etcdctl get --prefix data/ >new && "
+                            "{ diff -au old new; [ $? = 1 ]; }", keys))
+
+
+def undo(name: str, prefix: str, keys: int) -> Workload:
+    return Workload(name, command(f"vikdb undo -prefix {prefix} -since $(<target) -yes", keys, before=NEXT_TARGET),
+                    command(f'/usr/bin/python3 "$HERE/etcd-undo.py" {prefix} $(<target)', keys, before=NEXT_TARGET))
 
 
 def count(name: str) -> Workload:
@@ -238,19 +280,23 @@ GROUPS = [
         *(watch(kind) for kind in ("plain", "yaml", "binary")),
         Workload("history", command("vikdb history -prefix data/ -output json", ALL_KEYS),
                  command("etcdctl watch --prefix data/ --rev $EMPTY -w json", ALL_KEYS, encoded(b"data/~end"))),
-        Workload("diff", command("vikdb diff -prefix data/ -since $FIRST", ALL_KEYS),
-                 command("etcdctl get --prefix data/ --rev $FIRST >old && etcdctl get --prefix data/ >new && "
-                         "{ diff -au old new; [ $? = 1 ]; }", ALL_KEYS)),
+        diff("diff", ALL_KEYS),
         Workload("verify", command("vikdb verify", ALL_KEYS), command("etcdctl endpoint hashkv --cluster", ALL_KEYS)),
-        Workload("backup", command("vikdb backup saved", ALL_KEYS), command("etcdctl snapshot save saved", ALL_KEYS)),
-        Workload("restore",
-                 command("vikdb restore saved -data-dir new.d", ALL_KEYS, before="rm -rf new.d; vikdb backup saved"),
-                 command("etcdctl snapshot restore saved --data-dir new.d", ALL_KEYS,
-                         before="rm -rf new.d; etcdctl snapshot save saved")),
         Workload("export", command("vikdb backup - | vikdb export -", ALL_KEYS),
                  command("etcdctl get --prefix data/ -w json", ALL_KEYS)),
-        Workload("undo", command("vikdb undo -prefix data/yaml/ -since $(<target) -yes", KIND_KEYS, before=NEXT_TARGET),
-                 command('/usr/bin/python3 "$HERE/etcd-undo.py" data/yaml/ $(<target)', KIND_KEYS, before=NEXT_TARGET)),
+        undo("undo", "data/yaml/", KIND_KEYS),
+    ]),
+    Group("command", fill_once, [
+        Workload("backup", command("vikdb backup saved", BULK_KEYS), command("etcdctl snapshot save saved", BULK_KEYS)),
+        Workload("restore",
+                 command("vikdb restore saved -data-dir new.d", BULK_KEYS, before="rm -rf new.d; vikdb backup saved"),
+                 # etcd 3.4 has no etcdutl.
+                 command('"$(type -P etcdutl || echo etcdctl)" snapshot restore saved --data-dir new.d', BULK_KEYS,
+                         before="rm -rf new.d; etcdctl snapshot save saved")),
+    ]),
+    Group("command", fill_with_lines, [
+        diff("diff, values of one line", BULK_KEYS),
+        undo("undo, values of one line", "data/", BULK_KEYS),
     ]),
     Group("sync", fill_for_sync, [
         Workload("first, beside import", command("vikdb sync files $$/ -partial", FILES),
@@ -268,6 +314,9 @@ GROUPS = [
         python("get of 1 MiB", "get-large"),
         python("batch of 1,000 keys", "put-many"),
         python("lock", "lock"),
+        python("get, 64 at once", "crowd-get"),
+        python("put, 64 at once", "crowd-put"),
     ]),
-    Group("Go", fill_for_go, [go(operation, number) for operation in ("get", "put") for number in (1, 64)]),
+    *client_groups("Go", "./go-client vikdb"),
+    *client_groups("Swift", "VikScenarioDriver load"),
 ]

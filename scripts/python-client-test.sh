@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs the tests of clients/python against real nodes. The first run installs pytest, h11 and the web servers.
+# Runs the tests of clients/python against real nodes. The first run installs pytest, httptools and web servers.
 #
 #     scripts/python-client-test.sh [PYTEST-ARGUMENT…]
 #     VIKDB_BINARIES=DIR scripts/python-client-test.sh      tests with the `vikdb` in DIR instead of the last build
@@ -14,7 +14,7 @@ if [ ! -x "$binaries/vikdb" ]; then
     exit 1
 fi
 # These versions still run on Python 3.10.
-scripts/build/python-tools.sh "$tools" h11==0.16.0 pytest==9.2.0 \
+scripts/build/python-tools.sh "$tools" httptools==0.9.0 pytest==9.2.0 \
     fastapi==0.162.5 gevent==26.9.0 gunicorn==27.0.1 uvicorn==0.54.0
 
 # shellcheck source=scripts/test/test-environment.sh

@@ -12,8 +12,8 @@ cd "$(dirname "$0")/../.."
 
 readonly tools=$PWD/.build-python
 # Debian's ESLint cannot parse private class members, so Deno lints the JavaScript.
-# mypy needs h11 and pytest for the types that the Python client imports.
-scripts/build/python-tools.sh "$tools" ruff==0.17.8 mypy==2.5.0 deno==2.9.8 h11==0.16.0 pytest==9.2.0
+# mypy needs httptools and pytest for the types that the Python client imports.
+scripts/build/python-tools.sh "$tools" ruff==0.17.8 mypy==2.5.0 deno==2.9.8 httptools==0.9.0 pytest==9.2.0
 
 # Uses find rather than git, so that this also works in a source archive.
 list_files() {

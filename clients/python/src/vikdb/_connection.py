@@ -1,4 +1,4 @@
-"""One HTTP/1.1 connection to a node, on a non-blocking socket. h11 parses the responses."""
+"""One HTTP/1.1 connection to a node, on a non-blocking socket."""
 
 import contextlib
 import enum
@@ -16,11 +16,10 @@ from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from typing import Any, TypeVar
 
-import h11
-
 from ._clock import now
 from ._endpoint import Endpoint
 from ._errors import Error
+from ._parser import ResponseParser
 from ._resolver import Address, Resolver
 from ._runtime import Runtime
 
@@ -35,10 +34,8 @@ PIECE_BYTES = 64 << 10
 MIN_UPLOAD_BYTES = 16 << 10
 UPLOAD_CHECK_INTERVAL = 0.25
 # Of a response that nobody waits for, so that it never holds up another call for long.
-MAX_LATE_EVENTS = 16
+MAX_LATE_READS = 8
 TARGET = re.compile(r"/[!-~]*")
-# h11 must know of a request before it parses the response. Having it build each one would add a tenth to a call's cost.
-ANY_REQUEST = (h11.Request(method="GET", target="/", headers=[("Host", "node")]), h11.EndOfMessage())
 
 
 @dataclass
@@ -102,7 +99,7 @@ class Connection:
         self._socket = sock
         # Each user of a pooled connection sets its own.
         self.runtime = runtime
-        self._http = h11.Connection(h11.CLIENT)
+        self._response = ResponseParser()
         self._common_fields = f"Host: {endpoint.host_field}\r\nAccept-Encoding: identity"
         self._process = os.getpid()
         self._idle_since = now()
@@ -145,8 +142,7 @@ class Connection:
             lines += [f"Content-Type: application/{kind}", f"Content-Length: {len(body)}"]
         rest = memoryview("\r\n".join([*lines, "", ""]).encode() + body)
         self.phase = Phase.SENDING
-        for event in ANY_REQUEST:
-            self._http.send(event)
+        self._response = ResponseParser()
         try:
             while rest:
                 step = functools.partial(self._send_piece, rest[:PIECE_BYTES])
@@ -157,24 +153,21 @@ class Connection:
         self.phase = Phase.RECEIVING
 
     async def read_head(self, limit: Limit) -> tuple[int, dict[str, str]]:
-        event = None
-        while not isinstance(event, h11.Response):
-            event = await (
-                self._while_uploading(self._next_event, limit) if limit.is_upload else self._next_event(limit)
-            )
-        return event.status_code, {name.decode(): value.decode("latin-1") for name, value in event.headers}
+        await (self._while_uploading(self._receive, limit) if limit.is_upload else self._receive(limit))
+        return self._response.status, self._response.headers
 
     async def read_piece(self, limit: Limit) -> bytes | None:
         """None at the end of the body. Unlike the other methods, it may be called again after a TimeoutError."""
-        event = await self._next_event(limit)
-        return bytes(event.data) if isinstance(event, h11.Data) else None
+        if not self._response.pieces:
+            await self._receive(limit)
+        return None if self._response.is_complete else self._response.pieces.popleft()
 
     async def read_body(self, limit: Limit) -> bytes:
-        pieces: list[bytearray | bytes] = []
+        pieces = []
         size = 0
-        while isinstance(event := await self._next_event(limit), h11.Data):
-            pieces.append(event.data)
-            size += len(event.data)
+        while (piece := await self.read_piece(limit)) is not None:
+            pieces.append(piece)
+            size += len(piece)
             if size > PIECE_BYTES and now() >= limit.deadline:
                 raise TimeoutError("no response in time")
             if size > MAX_BODY_BYTES:
@@ -189,28 +182,20 @@ class Connection:
             if self.phase is Phase.HANDSHAKE:
                 self._continue_handshake()
                 return True
-            for _ in range(MAX_LATE_EVENTS):
-                if self._http.their_state not in (h11.SEND_RESPONSE, h11.SEND_BODY):
+            for _ in range(MAX_LATE_READS):
+                if self.phase is Phase.IDLE or self._response.skip_body():
                     return True
-                if self._http.next_event() is h11.NEED_DATA:
-                    self._http.receive_data(self._socket.recv(PIECE_BYTES))
+                self._response.feed(self._socket.recv(PIECE_BYTES))
         except (BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError):
             pass
-        except h11.RemoteProtocolError:
-            raise ConnectionError("the connection was closed") from None
         return False
 
     def finish(self) -> bool:
         """Ends an exchange. Returns whether the connection can carry another."""
         if self.phase is Phase.IDLE:
             return True
-        if (
-            self._http.our_state is not h11.DONE
-            or self._http.their_state is not h11.DONE
-            or self._http.trailing_data[0]
-        ):
+        if not self._response.allows_another:
             return False
-        self._http.start_next_cycle()
         self.phase = Phase.IDLE
         self._idle_since = now()
         return True
@@ -274,23 +259,20 @@ class Connection:
             if rejects_certificate(error):
                 raise
 
-    async def _next_event(self, limit: Limit) -> object:
+    async def _receive(self, limit: Limit) -> None:
+        """Continues until there is something new to read: the head, a piece of the body, or its end."""
+        response = self._response
+        status = response.status
         is_late = False
-        try:
-            while (event := self._http.next_event()) is h11.NEED_DATA:
-                self._check_process()
-                if is_late:
-                    raise TimeoutError("no response in time")
-                is_late = now() >= limit.deadline
-                deadline = limit.next_deadline()
-                # Waiting first lets other tasks run, even if the node always has more to send.
-                await self._wait(deadline, writing=False)
-                self._http.receive_data(await self._when_ready(deadline, self._socket.recv, PIECE_BYTES))
-        except h11.RemoteProtocolError:
-            if self._http.trailing_data[1]:
-                raise ConnectionError("the connection was closed; check whether the node expects https") from None
-            raise ConnectionError("the response is not HTTP") from None
-        return event
+        while response.status == status and not response.pieces:
+            self._check_process()
+            if is_late:
+                raise TimeoutError("no response in time")
+            is_late = now() >= limit.deadline
+            deadline = limit.next_deadline()
+            # Waiting first lets other tasks run, even if the node always has more to send.
+            await self._wait(deadline, writing=False)
+            response.feed(await self._when_ready(deadline, self._socket.recv, PIECE_BYTES))
 
     async def _wait(self, deadline: float, writing: bool) -> None:
         self.is_waiting = True

@@ -5,14 +5,14 @@ import inspect
 import ssl
 from collections.abc import AsyncGenerator, Callable, Coroutine, Generator, Iterable
 from types import GenericAlias
-from typing import Any, Concatenate, ParamSpec, TypeVar, get_args
+from typing import Any, Concatenate, ParamSpec, TypeVar, cast, get_args
 
 from ._arguments import Data, Duration
 from ._files import FilePath
 from ._lease import Lease, LeaseRecipe
 from ._lock import Lock, LockRecipe
 from ._mirror import Mirror, MirrorRecipe, OnChange
-from ._operations import Operations
+from ._operations import Operations, Pages
 from ._registration import Registration, RegistrationRecipe
 from ._router import Router
 from ._runtime import run_blocking
@@ -44,20 +44,24 @@ def _blocking(
     return call
 
 
-def _blocking_generator(
-    method: Callable[Concatenate[Operations, P], AsyncGenerator[T, None]],
-) -> Callable[Concatenate["Client", P], Generator[T, None, None]]:
-    def iterate(items: AsyncGenerator[T, None]) -> Generator[T, None, None]:
+class _BlockingPages(Operations):
+    """Resumes a coroutine only for each page. Doing so for each item would cost as much as parsing it."""
+
+    def _items_of(self, pages: Pages[T]) -> Generator[T, None, None]:  # type: ignore[override]
         try:
             while True:
-                yield run_blocking(items.asend(None))
+                yield from run_blocking(pages.asend(None))
         except StopAsyncIteration:
             return
         finally:
-            run_blocking(items.aclose())
+            run_blocking(pages.aclose())
 
+
+def _blocking_generator(
+    method: Callable[Concatenate[Operations, P], AsyncGenerator[T, None]],
+) -> Callable[Concatenate["Client", P], Generator[T, None, None]]:
     def call(self: "Client", /, *args: P.args, **kwargs: P.kwargs) -> Generator[T, None, None]:
-        return iterate(method(Operations(self._router), *args, **kwargs))
+        return cast(Generator[T, None, None], method(_BlockingPages(self._router), *args, **kwargs))
 
     item = get_args(method.__annotations__["return"])[0]
     _describe(call, method, GenericAlias(Generator, (item, None, None)))

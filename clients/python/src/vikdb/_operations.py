@@ -6,7 +6,7 @@ import random
 import re
 from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable, Mapping
 from dataclasses import replace
-from typing import Literal, cast
+from typing import Literal, TypeVar, cast
 
 from . import _arguments as arguments
 from . import txn
@@ -19,7 +19,9 @@ from ._router import Router
 from ._runtime import AsyncioRuntime
 from ._types import Entry, Revision, parse_entry, parse_key, parse_revision
 
+T = TypeVar("T")
 OnReplay = Callable[[], object]
+Pages = AsyncGenerator[Iterable[T], None]
 
 # The limit for finding a node with a longer history, and how long a search that found none stays valid.
 HISTORY_SEARCH_TIME = 4.0
@@ -285,7 +287,7 @@ class Operations:
             consistency=_consistency(stale),
             **{name: arguments.to_bytes(bound, name) for name, bound in bounds.items() if bound is not None},
         )
-        return self._scan(path, limit, reads_past=at is not None)
+        return self._items_of(self._scan(path, limit, reads_past=at is not None))
 
     def history(
         self,
@@ -310,7 +312,7 @@ class Operations:
             consistency=_consistency(stale=False),
             **keys,
         )
-        return self._history(path, wants_longest=since is None)
+        return self._items_of(self._history(path, wants_longest=since is None))
 
     async def grant_lease(self, ttl: Duration) -> int:
         """Creates a lease that you renew yourself, and returns its id. `lease` renews one for you."""
@@ -338,29 +340,32 @@ class Operations:
             request.on_replay()
         return fields
 
-    async def _scan(self, path: str, limit: int | None, reads_past: bool) -> AsyncGenerator[Entry, None]:
-        count = 0
+    async def _items_of(self, pages: Pages[T]) -> AsyncGenerator[T, None]:
+        async with contextlib.aclosing(pages):
+            async for page in pages:
+                for item in page:
+                    yield item
+
+    async def _scan(self, path: str, limit: int | None, reads_past: bool) -> Pages[Entry]:
         turn = None
-        while path:
+        while path and limit != 0:
             may_be_gone = reads_past or turn is not None or _PAGES_VERSION.search(path) is not None
             response = await self._router.send(Request("GET", path, reads_past=may_be_gone, turn=turn))
             page = response.fields
-            for item in page["items"]:
-                yield parse_entry(item)
-                count += 1
-                if count == limit:
-                    return
+            items = page["items"][:limit]
+            yield map(parse_entry, items)
+            if limit:
+                limit -= len(items)
             path = page.get("next_path", "")
             # Only the node that has pinned a snapshot can continue it.
             turn = response.turn if "&pin=" in path else None
 
-    async def _history(self, path: str, wants_longest: bool) -> AsyncGenerator[Revision, None]:
+    async def _history(self, path: str, wants_longest: bool) -> Pages[Revision]:
         page = await self._send(Request("GET", path, reads_past=True))
         if wants_longest:
             page = await self._longest_history(path, page)
         while True:
-            for item in page["items"]:
-                yield parse_revision(item)
+            yield map(parse_revision, page["items"])
             if "next_path" not in page:
                 return
             page = await self._send(Request("GET", page["next_path"], reads_past=True))

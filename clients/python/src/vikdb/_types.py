@@ -3,7 +3,7 @@
 from binascii import a2b_base64
 from dataclasses import dataclass, field
 from datetime import datetime
-from typing import Literal
+from typing import Any, Literal
 
 from ._arguments import Json, key_text, to_bytes
 
@@ -71,19 +71,26 @@ class Revision:
     author: str | None
 
 
+class _EntryInProgress:
+    """Has the layout of `Entry`, whose constructor would take a fifth of a scan's time because the class is frozen."""
+
+    __slots__ = Entry.__slots__
+
+
 def parse_key(text: str) -> str:
     return key_text(a2b_base64(text))
 
 
 def parse_entry(fields: Json, key: str | None = None, version: int | None = None, value: bytes | None = None) -> Entry:
     """Some responses leave out the key or the version, because the context implies it, or carry the value apart."""
-    return Entry(
-        key or parse_key(fields["key"]),
-        a2b_base64(fields.get("value", "")) if value is None else value,
-        version or fields["version"],
-        fields.get("lease"),
-        fields.get("expires_in"),
-    )
+    entry: Any = _EntryInProgress()
+    entry.key = key or parse_key(fields["key"])
+    entry.value = a2b_base64(fields.get("value", "")) if value is None else value
+    entry.version = version or fields["version"]
+    entry.lease = fields.get("lease")
+    entry.expires_in = fields.get("expires_in")
+    entry.__class__ = Entry
+    return entry  # type: ignore[no-any-return]
 
 
 def parse_revision(fields: Json) -> Revision:

@@ -18,11 +18,67 @@ import vikdb
 from vikdb import txn
 
 
+class BackgroundCalls:
+    """Calls that share an `AsyncClient`. Each is known by its text: a method's name, and arguments after colons."""
+
+    def __init__(self, timeout):
+        self._db = vikdb.AsyncClient(timeout=timeout)
+        self._tasks = {}
+        self._loop = asyncio.new_event_loop()
+        threading.Thread(target=self._loop.run_forever, daemon=True).start()
+
+    def run(self, coroutine):
+        return asyncio.run_coroutine_threadsafe(coroutine, self._loop).result()
+
+    async def begin(self, calls):
+        self._tasks |= {call: asyncio.create_task(self._result_of(*call.split(":"))) for call in calls}
+
+    async def cancel(self, calls):
+        for call in calls:
+            self._tasks[call].cancel()
+
+    async def results(self, calls):
+        tasks = [self._tasks[call] for call in calls]
+        return ["cancelled" if task.cancelled() else task.result() if task.done() else "pending" for task in tasks]
+
+    async def get(self, key, number=0):
+        """Returns the version, the value's size and start, the lease, and the seconds left. A twin may add more.
+
+        The number only tells gets of one key apart.
+        """
+        if (entry := await self._db.get(key)) is None:
+            return "missing"
+        lifetime = "never" if entry.expires_in is None else entry.expires_in
+        return f"{entry.version} {len(entry.value)}={entry.value[:16].decode()} {entry.lease or 0} {lifetime}"
+
+    async def put(self, key, size):
+        """Like the other writes, it returns its version."""
+        return await self._db.put(key, "x" * int(size))
+
+    async def put_if(self, key, version):
+        return await self._db.put(key, "x", if_version=int(version))
+
+    async def delete(self, key):
+        return await self._db.delete(key)
+
+    async def add(self, key):
+        """Increments in a transaction."""
+        return (await self._db.transaction(then=[txn.increment(key)])).version
+
+    async def _result_of(self, name, *arguments):
+        try:
+            return str(await getattr(self, name)(*arguments))
+        except vikdb.Error as error:
+            print(error, file=sys.stderr)
+            return f"error {error.code}" + " unknown" * (error.outcome == "unknown")
+
+
 class Driver:
     def __init__(self, timeout):
         self.db = vikdb.Client(timeout=timeout)
         self._timeout = timeout
         self._async_db = None
+        self._calls = None
         self._locks = set()
         self._registrations = []
         self._sums = set()
@@ -63,6 +119,18 @@ class Driver:
     def crowded_gets(self, key, milliseconds, callers):
         """Three hurried gets by each of many callers."""
         return self._hurry(lambda db: db.get(key), milliseconds, 3, callers)
+
+    def begin(self, calls):
+        """Starts calls of `BackgroundCalls` all at once, such as "get:a,put:b:5"."""
+        self._calls = self._calls or BackgroundCalls(self._timeout)
+        self._calls.run(self._calls.begin(calls.split(",")))
+
+    def cancel(self, calls):
+        self._calls.run(self._calls.cancel(calls.split(",")))
+
+    def results(self, calls):
+        """A cancelled call has "cancelled", or "cancelled unknown" if the client says that it may have been applied."""
+        return ",".join(self._calls.run(self._calls.results(calls.split(","))))
 
     def get_at(self, key, version):
         entry = self.db.get(key, at=version)

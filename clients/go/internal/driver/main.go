@@ -28,6 +28,8 @@ type driver struct {
 	db            *vikdb.Client
 	mirror        *vikdb.Mirror
 	registrations []*vikdb.Registration
+	calls         map[string]*backgroundCall
+	recorder      *recorder
 	// Sets of the locks that are held, and of the sums that the mirror has had.
 	locks, sums sync.Map
 }
@@ -37,7 +39,7 @@ func main() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	d := &driver{}
+	d := &driver{calls: map[string]*backgroundCall{}}
 	if d.db, err = vikdb.New(vikdb.Config{Timeout: timeout}); err != nil {
 		log.Fatal(err)
 	}
@@ -109,6 +111,20 @@ func (d *driver) run(command, key string, numbers []int) (result any, err error)
 			_, err := d.db.Increment(ctx, key, 1)
 			return err
 		}), nil
+	case "begin":
+		d.begin(strings.Split(key, ","))
+	case "cancel":
+		for _, text := range strings.Split(key, ",") {
+			d.calls[text].cancel()
+		}
+	case "results":
+		return d.results(strings.Split(key, ",")), nil
+	case "record":
+		d.recorder, err = startRecording(key, int64(numbers[0]), numbers[1], numbers[2])
+	case "recorded_writes":
+		return d.recorder.writes.Load(), nil
+	case "save_record":
+		err = d.recorder.save(key)
 	case "get_at":
 		entry, err := d.db.Get(ctx, key, vikdb.At(uint64(numbers[0])))
 		return string(entry.Value), err

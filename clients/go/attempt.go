@@ -10,6 +10,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptrace"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -39,6 +40,30 @@ type attempt struct {
 	wasIdle    atomic.Bool
 	connection atomic.Pointer[net.Conn]
 	over       <-chan struct{}
+	// Unless it is nil, it is called before anything is sent, and may change the bytes of the body.
+	onConnection func()
+}
+
+func (c *Client) newAttempt(r *request, route *route, token string, isForwarded bool, body []byte) *attempt {
+	a := &attempt{request: r, client: c, route: route, header: route.header(), body: body}
+	for name, values := range r.header {
+		a.header[name] = values
+	}
+	set := func(name, value string, isWanted bool) {
+		if isWanted {
+			a.header[name] = []string{value}
+		}
+	}
+	set("Content-Type", "application/json", body != nil)
+	set("Authorization", "Bearer "+token, token != "")
+	// In its canonical form, the name would let net/http repeat the request unseen, which would hide its outcome.
+	set("idempotency-key", r.idempotencyKey, r.idempotencyKey != "")
+	target := r.target
+	if r.writesKeys() {
+		target = withParameter(target, "forward", strconv.FormatBool(isForwarded))
+	}
+	a.url = c.endpoints[route.position] + target
+	return a
 }
 
 type attemptKey struct{}
@@ -116,6 +141,9 @@ func (poolTransport) RoundTrip(request *http.Request) (*http.Response, error) {
 	}
 	traced := httptrace.WithClientTrace(request.Context(), &httptrace.ClientTrace{
 		GotConn: func(info httptrace.GotConnInfo) {
+			if a.onConnection != nil {
+				a.onConnection()
+			}
 			a.wasSent.Store(true)
 			a.wasIdle.Store(info.WasIdle)
 			a.connection.Store(&info.Conn)

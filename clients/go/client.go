@@ -27,6 +27,8 @@ type Client struct {
 	// Renewals and releases have connections of their own, so that other calls cannot cost a lock.
 	calls, upkeep, polls, queues, streams *pool
 
+	// It is nil with WrapTransport, whose result must see each call with its own context.
+	grouper *grouper
 	slots   slotStack
 	route   atomic.Pointer[route]
 	silence silenceTracker
@@ -61,6 +63,8 @@ func New(config Config) (*Client, error) {
 	c.transport = poolTransport{}
 	if config.WrapTransport != nil {
 		c.transport = config.WrapTransport(c.transport)
+	} else {
+		c.grouper = newGrouper(c)
 	}
 	dialer := &dialer{tls: source, endpoints: len(c.endpoints)}
 	descriptors := descriptorLimit()
@@ -160,9 +164,11 @@ func newPool(endpoints []string, dialer *dialer, size int) *pool {
 	return p
 }
 
-func (p *pool) leave() {
-	if p.places != nil {
-		<-p.places
+func (p *pool) leave() { leavePlace(p.places) }
+
+func leavePlace(places chan struct{}) {
+	if places != nil {
+		<-places
 	}
 }
 

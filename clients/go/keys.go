@@ -37,7 +37,9 @@ func (c *Client) Get(ctx context.Context, key string, opts ...Option) (Entry, er
 	if err != nil {
 		return Entry{}, err
 	}
-	reply, err := c.sendForKey(ctx, key, request{method: http.MethodGet, target: "?" + o.query(), readsPast: o.at != ""})
+	reply, err := c.sendForKey(ctx, key, request{
+		method: http.MethodGet, target: "?" + o.query(), readsPast: o.at != "", groupKind: o.groupedAs(groupedGets),
+	})
 	if err != nil {
 		return Entry{}, err
 	}
@@ -45,8 +47,8 @@ func (c *Client) Get(ctx context.Context, key string, opts ...Option) (Entry, er
 }
 
 // find is Get, with an entry of version 0 for a missing key.
-func (c *Client) find(ctx context.Context, key string) (Entry, error) {
-	entry, err := c.Get(ctx, key)
+func (c *Client) find(ctx context.Context, key string, opts ...Option) (Entry, error) {
+	entry, err := c.Get(ctx, key, opts...)
 	if errors.Is(err, ErrKeyNotFound) {
 		return Entry{Key: key}, nil
 	}
@@ -85,6 +87,7 @@ func (c *Client) PutMany(ctx context.Context, pairs []Pair, opts ...Option) (uin
 	for _, pair := range pairs {
 		body.Keys, body.Values = append(body.Keys, notNil([]byte(pair.Key))), append(body.Values, notNil(pair.Value))
 	}
+	o.isUngrouped = true
 	return versionOf(c.send(ctx, o.write(http.MethodPost, "/kv/batch", body)))
 }
 
@@ -184,7 +187,7 @@ func (c *Client) Touch(ctx context.Context, key string, version uint64, ttl time
 func (o options) write(method, target string, body any) request {
 	return request{
 		method: method, target: target, body: body, header: o.header, isWrite: true, idempotencyKey: o.idempotencyKey,
-		onReplay: o.onReplay,
+		onReplay: o.onReplay, groupKind: o.groupedAs(groupedWrites),
 	}
 }
 

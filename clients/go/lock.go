@@ -128,7 +128,7 @@ func (l *Lock) Release() error { return l.explain(l.lease.release(revocationTime
 func (l *Lock) checkKey() error {
 	ctx, cancel := context.WithTimeout(context.Background(), withdrawalTime)
 	defer cancel()
-	if current, err := l.lease.client.find(ctx, l.key.Key); err == nil && current.Version != l.key.Version {
+	if current, err := l.lease.client.find(ctx, l.key.Key, ungrouped); err == nil && current.Version != l.key.Version {
 		return errKeyChanged
 	}
 	return nil

@@ -22,6 +22,7 @@ type options struct {
 	onReplay       func()
 	at             string
 	isStale        bool
+	isUngrouped    bool
 }
 
 // expiry is the fields of a put that say when its key is deleted.
@@ -93,6 +94,17 @@ func Stale() Option {
 	return Option{"Stale", "consistency", func(o *options) { o.isStale = true }, nil}
 }
 
+// ungrouped is for locks and registrations, which must not wait for the application's calls. Every call takes it.
+var ungrouped = Option{"ungrouped", "ungrouped", func(o *options) { o.isUngrouped = true }, nil}
+
+// groupedAs returns the kind, unless the call must go alone.
+func (o options) groupedAs(kind *groupKind) *groupKind {
+	if o.isUngrouped || o.isStale || o.at != "" {
+		return nil
+	}
+	return kind
+}
+
 // collect applies the options, each of which must have one of the allowed names or kinds.
 func collect(given []Option, allowed ...string) (options, error) {
 	var result options
@@ -100,7 +112,7 @@ func collect(given []Option, allowed ...string) (options, error) {
 		if option.err != nil {
 			return result, option.err
 		}
-		if indexOf(allowed, option.name) < 0 && indexOf(allowed, option.kind) < 0 {
+		if indexOf(allowed, option.name) < 0 && indexOf(allowed, option.kind) < 0 && option.name != ungrouped.name {
 			return result, invalid("this call does not take the option %q", option.name)
 		}
 		for _, earlier := range given[:position] {

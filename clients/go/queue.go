@@ -99,7 +99,7 @@ func (w *waiter) unlessRejected(ctx context.Context, err error) error {
 }
 
 func (w *waiter) join(ctx context.Context) error {
-	_, err := w.client.Put(ctx, w.ticket, w.identity, WithLease(w.lease))
+	_, err := w.client.Put(ctx, w.ticket, w.identity, WithLease(w.lease), ungrouped)
 	w.hasJoined = err == nil
 	return err
 }
@@ -141,7 +141,7 @@ func (w *waiter) awaitNearest(ctx context.Context, ahead []Entry) (err error) {
 func (w *waiter) evictStalledWaiters(ctx context.Context) error {
 	// A machine may have died with many waiters.
 	for count := 1; ; count = least(2*count, maxEvictions) {
-		holder, err := w.client.find(ctx, w.lock)
+		holder, err := w.client.find(ctx, w.lock, ungrouped)
 		if w.noteHolder(holder); err != nil || holder.Version != 0 {
 			return err
 		}
@@ -154,7 +154,7 @@ func (w *waiter) evictStalledWaiters(ctx context.Context) error {
 		for _, ticket := range tickets {
 			txn.Then = append(txn.Then, OpDelete(ticket.Key))
 		}
-		if result, err := w.client.Txn(ctx, txn); err != nil || !result.Succeeded {
+		if result, err := w.client.Txn(ctx, txn, ungrouped); err != nil || !result.Succeeded {
 			return err
 		}
 	}
@@ -167,7 +167,7 @@ func (w *waiter) take(ctx context.Context) (Entry, error) {
 	}
 	if w.hasJoined && !w.isQueueRejected {
 		// A read is cheaper than a write that fails.
-		if holder, err := w.client.find(ctx, w.lock); err != nil || holder.Version != 0 {
+		if holder, err := w.client.find(ctx, w.lock, ungrouped); err != nil || holder.Version != 0 {
 			return holder, err
 		}
 		txn.Then = append(txn.Then, OpDelete(w.ticket))
@@ -176,7 +176,7 @@ func (w *waiter) take(ctx context.Context) (Entry, error) {
 			txn.Then = append(txn.Then, OpDeleteRange(w.prefix, w.ticket))
 		}
 	}
-	result, err := w.client.Txn(ctx, txn)
+	result, err := w.client.Txn(ctx, txn, ungrouped)
 	w.mayHoldLock = w.mayHoldLock || errors.Is(err, ErrOutcomeUnknown)
 	if err != nil {
 		return Entry{}, err
@@ -187,7 +187,7 @@ func (w *waiter) take(ctx context.Context) (Entry, error) {
 	if holder, err := result.Results[0].Entry(); err == nil {
 		return holder, nil
 	}
-	return w.client.find(ctx, w.lock)
+	return w.client.find(ctx, w.lock, ungrouped)
 }
 
 func (w *waiter) ticketsAhead(ctx context.Context, count int, reverse bool) ([]Entry, error) {

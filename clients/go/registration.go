@@ -73,7 +73,7 @@ func (r *Registration) Close() error {
 // storeFirst is the only put that replaces someone else's value, or two processes would overwrite each other for ever.
 func (r *Registration) storeFirst(ctx context.Context) error {
 	for deadline := time.Now().Add(r.client.timeout); ; {
-		current, err := r.client.find(ctx, r.key)
+		current, err := r.client.find(ctx, r.key, ungrouped)
 		if err != nil {
 			return err
 		}
@@ -91,7 +91,7 @@ func (r *Registration) storeFirst(ctx context.Context) error {
 }
 
 func (r *Registration) store(ctx context.Context, replaced Entry) (Entry, error) {
-	version, err := r.client.Put(ctx, r.key, r.value, WithLease(r.lease.id), IfVersion(replaced.Version))
+	version, err := r.client.Put(ctx, r.key, r.value, WithLease(r.lease.id), IfVersion(replaced.Version), ungrouped)
 	return Entry{Key: r.key, Version: version, Lease: r.lease.id}, err
 }
 
@@ -123,7 +123,7 @@ func (r *Registration) keepOnLease(ctx context.Context, pauses *backoff) error {
 	}
 	ctx, stop := r.client.join(ctx, r.lease.ctx)
 	defer stop()
-	current, err := r.client.find(ctx, r.key)
+	current, err := r.client.find(ctx, r.key, ungrouped)
 	for err == nil {
 		if current.Version == 0 || r.earlierLeases[current.Lease] {
 			current, err = r.store(ctx, current)

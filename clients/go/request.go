@@ -29,6 +29,8 @@ type request struct {
 	isStream bool
 	// How long the node is asked to hold the request.
 	pollTime time.Duration
+	// It is nil if the request always goes alone.
+	groupKind *groupKind
 	// These replace the client's defaults unless they are zero.
 	timeout, silence time.Duration
 	pool             *pool

@@ -24,6 +24,8 @@ const (
 	maxRetryTime time.Duration = 9 * time.Minute
 )
 
+var errAbandoned error = errors.New("the caller has stopped waiting")
+
 // call is the attempts at one request. Endpoints are tried in turn, with a pause after each round.
 type call struct {
 	client *Client
@@ -37,16 +39,30 @@ type call struct {
 	backoff backoff
 	pause   time.Duration
 	// The positions that have redirected or failed, and those that no longer have the wanted state.
-	tried, gone       map[int]bool
+	tried, gone       positions
 	failures, redials int
 	isForwarded       bool
-	tokenChanges      int
-	mayBeApplied      bool
+	// Whether its attempts may still join groups, and whether the current one does.
+	mayJoin, isJoining bool
+	// Where the current attempt has its place.
+	places       chan struct{}
+	tokenChanges int
+	mayBeApplied bool
 	// When the first attempt began that may have been applied.
 	openSince time.Time
 	// What to report if the time runs out. A node's own explanation beats the news that another node is down.
 	reason    string
 	rejection *Error
+}
+
+// positions is a set of endpoints. Most calls never need one.
+type positions map[int]bool
+
+func (p *positions) add(position int) {
+	if *p == nil {
+		*p = positions{}
+	}
+	(*p)[position] = true
 }
 
 // send returns a successful response, or an *Error.
@@ -79,7 +95,7 @@ func (c *Client) retry(ctx context.Context, r request) (*reply, error) {
 	}
 	k := &call{
 		client: c, request: r, deadline: time.Now().Add(r.timeout + r.pollTime),
-		tried: map[int]bool{}, gone: map[int]bool{}, reason: "timed out before the request was sent",
+		reason: "timed out before the request was sent",
 	}
 	if r.body != nil {
 		var err error
@@ -90,6 +106,8 @@ func (c *Client) retry(ctx context.Context, r request) (*reply, error) {
 	if len(k.encodedBody) > maxRequestBytes {
 		return nil, newError("too_large", "the request is larger than %d MiB", maxRequestBytes>>20)
 	}
+	k.mayJoin = r.groupKind != nil && c.grouper != nil &&
+		len(r.target)+len(r.idempotencyKey)+len(k.encodedBody) <= maxMemberBytes
 	defer func() {
 		if k.slot != nil {
 			c.slots.giveBack(k.slot)
@@ -103,7 +121,7 @@ func (c *Client) retry(ctx context.Context, r request) (*reply, error) {
 	return nil, k.finalError(ctx)
 }
 
-// awaitTurn takes a place in the pool for the next attempt, unless the call is over.
+// awaitTurn takes a place for the next attempt, unless the call is over.
 func (k *call) awaitTurn(ctx context.Context) bool {
 	if k.pause > 0 {
 		sleep(ctx, least(k.pause, time.Until(k.deadline)))
@@ -112,18 +130,22 @@ func (k *call) awaitTurn(ctx context.Context) bool {
 	if ctx.Err() != nil || k.client.lifetime.Err() != nil || !time.Now().Before(k.deadline) || k.mayBeForgotten() {
 		return false
 	}
-	if k.pool.places == nil {
+	k.places = k.pool.places
+	if k.isJoining = k.mayJoin && k.client.grouper.accepts(&k.request); k.isJoining {
+		k.places = k.client.grouper.places
+	}
+	if k.places == nil {
 		return true
 	}
 	select {
-	case k.pool.places <- struct{}{}:
+	case k.places <- struct{}{}:
 		return true
 	default:
 	}
 	ctx, cancel := context.WithDeadline(ctx, k.deadline)
 	defer cancel()
 	select {
-	case k.pool.places <- struct{}{}:
+	case k.places <- struct{}{}:
 		return true
 	case <-ctx.Done():
 	case <-k.client.lifetime.Done():
@@ -149,12 +171,12 @@ func (k *call) try(ctx context.Context) (*reply, error) {
 	}
 	token, err := k.client.token.current(ctx, k.deadline)
 	if err != nil {
-		k.pool.leave()
+		leavePlace(k.places)
 		message := "TokenFunc has failed: " + err.Error()
 		return nil, &Error{Code: "unauthorized", Message: message, MayBeApplied: k.mayBeApplied, cause: err}
 	}
-	reply, err := k.exchange(ctx, k.nextAttempt(token))
-	k.pool.leave()
+	reply, err := k.exchange(ctx, token)
+	leavePlace(k.places)
 	if reply == nil {
 		return nil, err
 	}
@@ -165,6 +187,9 @@ func (k *call) try(ctx context.Context) (*reply, error) {
 	reply.token = token
 	if reply.followsAuthentication() {
 		k.client.token.noteAccepted(token)
+	}
+	if reply.Code == "forbidden" && k.groupKind == groupedGets && k.client.grouper != nil {
+		k.client.grouper.noteDenial(k.key)
 	}
 	isDenied := reply.status == http.StatusUnauthorized || reply.status == http.StatusForbidden
 	switch {
@@ -182,26 +207,77 @@ func (k *call) try(ctx context.Context) (*reply, error) {
 }
 
 // exchange returns neither a reply nor an error if another attempt should follow.
-func (k *call) exchange(ctx context.Context, a *attempt) (result *reply, err error) {
+func (k *call) exchange(ctx context.Context, token string) (*reply, error) {
 	began := time.Now()
 	if !k.mayBeApplied {
 		k.openSince = began
 	}
+	// A single endpoint may be a load balancer.
+	k.isForwarded = k.writesKeys() && (len(k.client.endpoints) == 1 || began.Before(*k.client.forwardUntil.Load()))
+	var result outcome
+	if k.isJoining {
+		result = k.join(ctx, token, began)
+	}
+	if lane := result.lane; lane != nil || !k.isJoining {
+		result = k.sendAlone(ctx, token, began)
+		if lane != nil {
+			k.client.grouper.release(lane)
+		}
+	}
+	k.mayBeApplied = k.mayBeApplied || result.wasSent && k.isWrite
+	switch {
+	case result.err == errAbandoned:
+		return nil, k.finalError(ctx)
+	case result.err != nil:
+		k.fail(result.err)
+	case result.reply == nil:
+		k.mayJoin = false
+	}
+	return result.reply, nil
+}
+
+// join waits for a lane, or for the response to a group.
+func (k *call) join(ctx context.Context, token string, began time.Time) outcome {
+	key := queueKey{k.groupKind, *k.route, token, k.isForwarded, k.silence}
+	lane, m := k.client.grouper.enter(key, k, began)
+	if lane != nil {
+		return outcome{lane: lane}
+	}
+	timeout := time.NewTimer(k.deadline.Sub(began))
+	defer timeout.Stop()
+	select {
+	case <-m.done:
+		return m.outcome
+	case <-ctx.Done():
+	case <-timeout.C:
+	}
+	a, wasSent, hasLeft := m.leave()
+	if !hasLeft {
+		return m.outcome
+	}
+	// A wait in the queue says nothing about the node.
+	if a != nil {
+		k.abandon(ctx, a, began)
+	}
+	return outcome{err: errAbandoned, wasSent: wasSent}
+}
+
+func (k *call) sendAlone(ctx context.Context, token string, began time.Time) (result outcome) {
+	// The caller may have given up while it waited for its lane.
+	if k.isJoining && ctx.Err() != nil {
+		return outcome{err: errAbandoned}
+	}
+	a := k.client.newAttempt(&k.request, k.route, token, k.isForwarded, k.encodedBody)
+	a.silence, a.deadline = k.silence+k.pollTime, k.deadline
 	isAbandoned := false
 	abandon := func() {
 		isAbandoned = true
-		limit := suspiciousSilence
-		if ctx.Err() == nil {
-			// The call's own timeout has passed.
-			limit = 0
-			k.reason = fmt.Sprintf("%s: %v", k.endpoint(), errSilent)
-		}
-		k.client.giveUp(a, began.Add(k.pollTime), limit)
+		k.abandon(ctx, a, began)
 	}
 	isBrief := k.failures == 0 && k.deadline.Sub(began) < k.silence
 	switch {
 	case k.isStream || k.pollTime > 0 || ctx.Done() == nil && !isBrief:
-		if result, err = a.run(ctx); err != nil && ctx.Err() != nil {
+		if result.reply, result.err = a.run(ctx); result.err != nil && ctx.Err() != nil {
 			abandon()
 		}
 	case isBrief:
@@ -209,44 +285,28 @@ func (k *call) exchange(ctx context.Context, a *attempt) (result *reply, err err
 		waiting, cancel := context.WithDeadline(ctx, k.deadline)
 		defer cancel()
 		a.deadline = time.Time{}
-		result, err = k.client.runDetached(waiting, a, abandon)
+		result.reply, result.err = k.client.runDetached(waiting, a, abandon)
 	default:
-		result, err = k.client.runDetached(ctx, a, abandon)
+		result.reply, result.err = k.client.runDetached(ctx, a, abandon)
 	}
-	if err == nil {
-		return result, nil
-	}
-	k.mayBeApplied = k.mayBeApplied || a.wasSent.Load() && k.isWrite
+	result.wasSent = result.err != nil && a.wasSent.Load()
 	if isAbandoned {
-		return nil, k.finalError(ctx)
+		result.err = errAbandoned
 	}
-	k.fail(err)
-	return nil, nil
+	return result
 }
 
-func (k *call) nextAttempt(token string) *attempt {
-	a := &attempt{
-		request: &k.request, client: k.client, route: k.route, url: k.endpoint() + k.target, header: k.route.header(),
-		body: k.encodedBody, silence: k.silence + k.pollTime, deadline: k.deadline,
-	}
-	for name, values := range k.header {
-		a.header[name] = values
-	}
-	set := func(name, value string, isWanted bool) {
-		if isWanted {
-			a.header[name] = []string{value}
+// abandon handles a caller that has stopped waiting for this exchange.
+func (k *call) abandon(ctx context.Context, a *attempt, began time.Time) {
+	limit := suspiciousSilence
+	if ctx.Err() == nil {
+		// The call's own timeout has passed.
+		limit = 0
+		if k.failures == 0 {
+			k.reason = fmt.Sprintf("%s: %v", k.endpoint(), errSilent)
 		}
 	}
-	set("Content-Type", "application/json", k.body != nil)
-	set("Authorization", "Bearer "+token, token != "")
-	// In its canonical form, the name would let net/http repeat the request unseen, which would hide its outcome.
-	set("idempotency-key", k.idempotencyKey, k.idempotencyKey != "")
-	if k.writesKeys() {
-		// A single endpoint may be a load balancer.
-		k.isForwarded = len(k.client.endpoints) == 1 || time.Now().Before(*k.client.forwardUntil.Load())
-		a.url = k.endpoint() + withParameter(k.target, "forward", strconv.FormatBool(k.isForwarded))
-	}
-	return a
+	k.client.giveUp(a, began.Add(k.pollTime), limit)
 }
 
 // fail handles an attempt without a complete response.
@@ -310,7 +370,7 @@ func (k *call) searchForState(ctx context.Context) error {
 	if endpoints == 1 && (k.redials > 0 || k.client.hasSeveralNodes(ctx)) && k.redial() {
 		return nil
 	}
-	k.gone[k.route.position] = true
+	k.gone.add(k.route.position)
 	k.moveOn()
 	// A watch that gives up loses its place, so it waits for the nodes that are down. Other reads do not.
 	if len(k.gone) == endpoints || len(k.tried) == endpoints && !k.isStream {
@@ -326,7 +386,7 @@ func (c *Client) hasSeveralNodes(ctx context.Context) bool {
 
 // redirect goes only to endpoints, so neither the token nor data goes anywhere that the caller did not name.
 func (k *call) redirect(location string) {
-	k.tried[k.route.position] = true
+	k.tried.add(k.route.position)
 	position := -1
 	if parts, err := url.Parse(location); err == nil {
 		position = indexOf(k.client.endpoints, parseEndpoint(parts.Scheme+"://"+parts.Host, ""))
@@ -357,7 +417,7 @@ func (k *call) redial() bool {
 }
 
 func (k *call) moveOn() {
-	k.tried[k.route.position] = true
+	k.tried.add(k.route.position)
 	k.route = k.client.movePast(k.route)
 	if k.failures++; k.failures%len(k.client.endpoints) == 0 {
 		k.pause = k.backoff.next()

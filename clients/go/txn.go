@@ -161,7 +161,13 @@ func (c *Client) transact(ctx context.Context, txn Txn, o options) (TxnResult, e
 			}
 			body[name] = append(body[name], op.fields)
 			r.isWrite = r.isWrite || op.fields.Op != "get"
+			if op.fields.Op != "put" && op.fields.Op != "delete" && op.fields.Op != "increment" {
+				r.groupKind = nil
+			}
 		}
+	}
+	if !r.isWrite {
+		r.groupKind = nil
 	}
 	if len(txn.Then) == 1 && len(txn.If)+len(txn.Else) == 0 {
 		r.key = string(txn.Then[0].fields.Key)

@@ -14,6 +14,8 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
     private struct Client {
         let connection: HTTPConnection
         let seat: Seat
+        /// Set if the slot is not the connection's own, but that of the write at this position in its ``WriteGroup``.
+        var element: Int?
         /// Sends a large read that waits in the page queue.
         var sendPage: (() -> Void)?
     }
@@ -117,10 +119,14 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
         if let storedSinks { return storedSinks }
         let sinks = Sinks(
             writes: sink { [self] reply in
-                connection(awaiting: reply.requestID)?.complete(reply)
+                complete(reply)
                 return if case .written = reply.outcome { true } else { false }
             }, reads: sink { $0.complete($1) }, folders: sink { $0.complete($1) },
-            catchUps: sink { $0.complete(catchingUp: $1) },
+            catchUps: sink { [self] reply in
+                guard let client = client(awaiting: reply.requestID) else { return false }
+                client.connection.complete(catchingUp: reply.outcome, element: client.element)
+                return false
+            },
             changes: sink { $0.complete($1) }, reports: sink { $0.complete($1) },
             backups: sink { [self] reply in
                 if let connection = connection(awaiting: reply.requestID) {
@@ -169,11 +175,25 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
         service.flush()
     }
 
+    private func complete(_ reply: Reply<WriteOutcome>) {
+        guard let client = client(awaiting: reply.requestID) else { return }
+        client.connection.complete(reply, element: client.element)
+    }
+
     /// Uses up a request id. Returns nil if its request is no longer in progress.
+    private func client(awaiting requestID: UInt64) -> Client? {
+        slots.finishRequest(requestID).flatMap { slots[$0] }
+    }
+
+    /// The same for a request that may have waited in the page queue.
     private func connection(awaiting requestID: UInt64) -> HTTPConnection? {
         pages.end(requestID)
-        guard let slot = slots.finishRequest(requestID) else { return nil }
-        return slots[slot]?.connection
+        return client(awaiting: requestID)?.connection
+    }
+
+    /// Nil for a free slot, and for that of an element.
+    private func connection(at slot: Int) -> HTTPConnection? {
+        slots[slot].flatMap { $0.element == nil ? $0.connection : nil }
     }
 
     /// The node's status as reported to clients (invariant 36).
@@ -227,6 +247,18 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
         finishStoppingIfDrained()
     }
 
+    /// Returns a slot for a write in the group of the connection at `slot`; nil if there is none.
+    func addElement(at position: Int, ofSlot slot: Int) -> Int? {
+        guard var client = slots[slot], let free = slots.nextSlot else { return nil }
+        client.element = position
+        slots.insert(client)
+        return free
+    }
+
+    func removeElement(slot: Int) {
+        slots.remove(slot: slot)
+    }
+
     /// Marks active connections as recently used, so that those longest without a request to the node are evicted
     /// first.
     private func renewSeats() {
@@ -243,6 +275,8 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
     func submit(_ step: RequestStep, slot: Int) throws(HTTPFailure) {
         switch step {
         case .respond, .write: break
+        // Its writes are submitted by themselves, but the connection counts as active.
+        case .serveEach: _ = slots.beginRequest(slot: slot)
         case .propose(let proposal, _):
             slots.noteSubmission(slot: slot, at: now)
             service.write(proposal, for: Caller(sinks.writes, requestID: slots.beginRequest(slot: slot)))
@@ -270,9 +304,7 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
                 for: Caller(sinks.changes, requestID: slots.beginRequest(slot: slot)))
         case .report(let subject, let nodeName, _):
             service.report(subject, of: nodeName, for: Caller(sinks.reports, requestID: slots.beginRequest(slot: slot)))
-        case .catchUp(let bytes):
-            guard holdBody(bytes, slot: slot) else { throw .tooManyBodies }
-            sharedReads.catchUp(for: slots.beginRequest(slot: slot), replyingTo: sinks.catchUps)
+        case .catchUp: sharedReads.catchUp(for: slots.beginRequest(slot: slot), replyingTo: sinks.catchUps)
         case .backUp(let options, _): backUp(.begin(options), slot: slot)
         case .watch(let request, _, _):
             guard let connection = slots[slot]?.connection else { return }
@@ -287,25 +319,23 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
 
     /// Retries a write after a pause, unless the client has left by then, as it may if the node was suspended.
     ///
-    /// - Returns: false if there is no time left, or no room to hold the write.
+    /// - Returns: false if there is no time left.
     func schedule(_ retry: WriteRetries.Retry, slot: Int) -> Bool {
         let proposal = retry.proposal
         let left = options.commitTimeout - Self.tick * (now - retry.firstSentAt).ticks
         guard left > retry.pause else { return false }
-        guard holdBody(proposal.bytes, slot: slot) else { return false }
         let requestID = slots.beginRequest(slot: slot)
         eventLoop.assumeIsolated().scheduleTask(in: retry.pause) { [self] in
             guard let slot = slots.slot(of: requestID) else { return }
-            releaseBody(slot: slot)
+            _ = connection(at: slot)?.reserve(0)
             if slots[slot]?.connection.hasLeftBeforeStart == false {
                 slots.noteSubmission(slot: slot, at: retry.firstSentAt)
                 service.write(proposal, for: Caller(sinks.writes, requestID: requestID))
                 eventLoop.assumeIsolated().scheduleTask(in: left - retry.pause) { [self] in
-                    connection(awaiting: requestID)?.complete(Reply(requestID: requestID, outcome: .unknown(.timedOut)))
+                    complete(Reply(requestID: requestID, outcome: .unknown(.timedOut)))
                 }
             } else {
-                connection(awaiting: requestID)?.complete(
-                    Reply(requestID: requestID, outcome: .notApplied(.notLeader(leader: nil))))
+                complete(Reply(requestID: requestID, outcome: .notApplied(.notLeader(leader: nil))))
             }
         }
         return true
@@ -342,7 +372,6 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
         feed.remove(slot)
         slots.cancelRequest(slot: slot)
         slots[slot]?.sendPage = nil
-        releaseBody(slot: slot)
     }
 
     // MARK: Shared resources
@@ -355,21 +384,18 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
         return source
     }
 
-    /// Reserves `count` more bytes for the body arriving at `slot`. Returns false if there is no room.
-    func collect(_ count: Int, slot: Int) -> Bool {
+    /// Resizes the reservation of the request at `slot`. Returns false if there is no room.
+    func changeBodyMemory(by count: Int, slot: Int) -> Bool {
+        guard count > 0 else {
+            bodies.release(-count, of: slot)
+            return true
+        }
         guard let displaced = bodies.take(count, for: slot, of: source(of: slot)) else { return false }
-        for slot in displaced { slots[slot]?.connection.evictBody() }
-        return true
-    }
-
-    /// Reserves memory for a whole body that a waiting request keeps, if it is large enough to count.
-    private func holdBody(_ count: Int, slot: Int) -> Bool {
-        count < GatewayOptions.countedBodyBytes || collect(count, slot: slot)
-    }
-
-    /// Releases the reservation of a body that is complete or abandoned.
-    func releaseBody(slot: Int) {
+        for other in displaced where other != slot { slots[other]?.connection.evictBody() }
+        // It may have begun to hold memory under another token, whose share is now the largest.
+        guard displaced.contains(slot) else { return true }
         bodies.remove(slot)
+        return false
     }
 
     /// Reserves `count` bytes for a response until ``releaseAnswer(_:slot:)``. Returns false if there is no room.
@@ -408,7 +434,7 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
         let drained = eventLoop.makePromise(of: Void.self)
         self.drained = drained
         for slot in slots.indices {
-            slots[slot]?.connection.stop()
+            connection(at: slot)?.stop()
             deadlineChecks.set(slot, to: now)
         }
         feed.close()
@@ -418,7 +444,7 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
 
     func closeAll() {
         eventLoop.preconditionInEventLoop()
-        for slot in slots.indices { slots[slot]?.connection.close() }
+        for slot in slots.indices { connection(at: slot)?.close() }
     }
 
     private func startSweeping() {
@@ -431,12 +457,12 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
             if now.isMultiple(of: Self.renewalInterval) { renewSeats() }
             feed.tick()
             for slot in deadlineChecks.takeExpired(at: now) {
-                guard let connection = slots[slot]?.connection else { continue }
+                guard let connection = connection(at: slot) else { continue }
                 connection.checkDeadline()
                 deadlineChecks.set(slot, to: connection.exchange.nextCheck(after: now))
             }
             for slot in SlotTimers.staggered(slots.indices.count, every: checkInterval, at: now) {
-                slots[slot]?.connection.checkAcknowledgements()
+                connection(at: slot)?.checkAcknowledgements()
             }
         }
     }

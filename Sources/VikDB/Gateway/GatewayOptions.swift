@@ -171,6 +171,9 @@ package struct GatewayLimits: Sendable, Equatable {
     /// The body limit for lease requests, in bytes, and the number of leases that one request may renew.
     static let leaseBody = Limit(64 << 10, "fixed")
     static let renewals = Limit(WireLimits.maxOperationsPerCommand, "fixed")
+    /// The body limit of `/kv/multi`, in bytes, and the number of its requests.
+    static let groupBody = Limit(1 << 20, "fixed")
+    static let groupSize = Limit(256, "fixed")
     package var key: Limit { Limit(maxKeyBytes, "-max-key-bytes") }
     package var value: Limit { Limit(maxValueBytes, "-max-value-bytes") }
     var batch: Limit { Limit(maxBatchBytes, "-max-batch-bytes") }

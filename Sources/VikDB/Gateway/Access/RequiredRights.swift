@@ -10,7 +10,7 @@ extension Rights {
     func missing(for step: RequestStep) -> String? {
         guard !isAdmin else { return nil }
         switch step {
-        case .respond, .report, .catchUp: return nil
+        case .respond, .report, .catchUp, .serveEach: return nil
         case .write(let write, _): return missing(for: write.body)
         case .propose(let proposal, _): return missing(for: proposal)
         case .query(let query, _, _, _): return missing(for: query)

@@ -6,12 +6,14 @@ import VikWire
 extension HTTPConnection {
     // MARK: Replies to the request in progress
 
-    func complete(_ reply: Reply<WriteOutcome>) {
+    /// - Parameter element: the position in the request's group, if the reply is for one of its writes.
+    func complete(_ reply: Reply<WriteOutcome>, element: Int?) {
         guard let slot else { return }
         current.timer?.stages = reply.stages
+        if let element { return advanceGroup { $0.complete(reply.outcome, at: element) } }
         // Scheduling may evict other clients' bodies, but never calls back into this connection.
-        advance { [loop] request throws(HTTPFailure) in
-            try request.step(after: reply.outcome) { loop.schedule($0, slot: slot) }
+        advance { request throws(HTTPFailure) in
+            try request.step(after: reply.outcome) { reserve($0.proposal.bytes) && loop.schedule($0, slot: slot) }
         }
     }
 
@@ -23,9 +25,9 @@ extension HTTPConnection {
         advance { request throws(HTTPFailure) in try request.step(after: outcome) }
     }
 
-    func complete(catchingUp outcome: ReadOutcome) {
+    func complete(catchingUp outcome: ReadOutcome, element: Int?) {
+        if let element { return advanceGroup { $0.complete(catchingUp: outcome, at: element) } }
         if current.isCheckingToken { return checkToken(afterCatchingUp: outcome) }
-        if let slot { loop.releaseBody(slot: slot) }
         let isTooLate = current.request?.isForLeader == true && hasLeftBeforeStart
         advance { request throws(HTTPFailure) in
             guard !isTooLate else { throw .givenUp }
@@ -80,25 +82,63 @@ extension HTTPConnection {
         resume()
     }
 
+    private func advanceGroup(_ body: (WriteGroup) -> Void) {
+        guard let group = current.group else { return }
+        body(group)
+        if !group.isRunning { resume() }
+    }
+
     func take(_ step: RequestStep) throws(HTTPFailure) {
-        if case .respond(let response, let withoutValues) = step {
-            answer(response, withoutValues: withoutValues)
-        } else if let slot {
-            // A write that the node has must not be rejected to make room.
-            if case .query = step {} else { releaseMemory() }
-            try loop.submit(step, slot: slot)
+        if case .respond(let response, let withoutValues) = step { return answer(response, withoutValues: withoutValues) }
+        guard let slot else { return }
+        guard reserve(heldBytes(during: step)) else { throw .tooManyBodies }
+        if case .serveEach(let requests) = step { current.group?.start(requests, slot: slot) }
+        try loop.submit(step, slot: slot)
+    }
+
+    private func heldBytes(during step: RequestStep) -> Int {
+        // The node's budget counts only writes, and a transaction may wait for a read.
+        if case .query = step { return current.bytes }
+        // A request must not be rejected to make room while or after the node has its write.
+        current.bytes = 0
+        return switch step {
+        case .catchUp(let bytes): bytes
+        case .serveEach(let requests): WriteGroup.heldBytes(of: requests)
+        default: 0
         }
     }
 
     // MARK: Responses
 
     func answer(_ failure: HTTPFailure) {
-        var failure = failure
-        let isWrite = current.request?.endpoint.isWrite ?? current.isRejectedWrite
-        if isWrite, failure.outcome == nil { failure.outcome = .notApplied }
-        if current.request?.hasOpenAttempt == true { failure.outcome = .unknown }
-        current.request?.noteEnd(with: failure)
+        if let group = current.group, group.isRunning { return group.end(with: failure) }
+        var failure: HTTPFailure = current.request?.end(with: failure) ?? failure
+        if current.isRejectedWrite, failure.outcome == nil { failure.outcome = .notApplied }
         answer(response(to: failure, of: current.request?.endpoint), closes: failure.closes, because: failure.message)
+    }
+
+    /// Sends the results of a group's writes. For the exchange, the request is unanswered until the last of them.
+    func send(lines: ByteBuffer, isFirst: Bool, isLast: Bool) {
+        guard let slot, case .waiting(var framing) = exchange.state else { return close() }
+        if isFirst {
+            var head = Response(.ok, bodyCapacity: 0)
+            head.content = .changes(.objects)
+            guard !isLast else {
+                var whole: Response = head
+                whole.body = lines
+                return answer(whole, withoutValues: { head })
+            }
+            head.extent = current.isHTTP10 ? .untilClose : .chunked
+            if current.isHTTP10 { framing.connection = .close }
+            write(encoded(head, framing))
+        }
+        let bytes: ByteBuffer = current.dialect.framed(lines, isLast: isLast, isHTTP10: current.isHTTP10)
+        guard hold(bytes, slot: slot) else { return close() }
+        write(bytes)
+        guard isLast else { return }
+        guard case .respond(let ending) = report(.answer(closes: current.isHTTP10)) else { return close() }
+        record(.ok, because: nil)
+        endResponse(ending)
     }
 
     private func response(to failure: HTTPFailure, of endpoint: Endpoint? = nil) -> Response {

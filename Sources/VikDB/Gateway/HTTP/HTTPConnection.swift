@@ -20,6 +20,7 @@ final class HTTPConnection: ChannelDuplexHandler {
 
     private static let memoryPerURLByte: Int = 16
     private static let noBody = ByteBuffer()
+    static let unansweredReason: String = "the connection ended before the answer"
 
     let loop: GatewayLoop
     let decoder: RequestDecoder
@@ -37,6 +38,8 @@ final class HTTPConnection: ChannelDuplexHandler {
 
     @exclusivity(unchecked) var exchange: HTTPExchange
     @exclusivity(unchecked) var current = RequestState()
+    /// What the request in progress holds of `-max-body-memory`. Only ``reserve(_:)`` asks for a change.
+    @exclusivity(unchecked) private var reservedBytes: Int = 0
     /// The id of the last request's valid token, or 0. It outlasts the request, because the loop charges unread
     /// responses to it.
     var tokenID: TokenID = 0
@@ -96,6 +99,7 @@ final class HTTPConnection: ChannelDuplexHandler {
 
     /// Drops this request's body to make room for another client's.
     func evictBody() {
+        reservedBytes = 0
         // The request may be waiting to be forwarded again.
         if let slot { loop.cancelRequest(slot: slot) }
         rejectBody()
@@ -142,17 +146,19 @@ final class HTTPConnection: ChannelDuplexHandler {
     }
 
     func handlerRemoved(context: ChannelHandlerContext) {
-        if let client {
+        if let group = current.group, group.isRunning {
+            group.abandon()
+        } else if let client {
             switch exchange.state {
             // The node executes the request anyway.
-            case .waiting, .sending:
-                current.request?.audit(by: client, nil, because: "the connection ended before the answer")
+            case .waiting, .sending: current.request?.audit(by: client, nil, because: Self.unansweredReason)
             case .idle, .receiving, .discarding, .lingering: break
             }
         }
         if case .backup(let id)? = current.source { loop.service.abandonBackup(id) }
         if current.dialect.needsCleanup { current.request?.cleanUp() }
-        dropBody()
+        current.body = nil
+        _ = reserve(0)
         if let slot { loop.remove(slot: slot) }
         slot = nil
         self.context = nil
@@ -198,7 +204,9 @@ final class HTTPConnection: ChannelDuplexHandler {
     func channelWritabilityChanged(context: ChannelHandlerContext) {
         let isWritable = context.channel.isWritable
         perform(report(.writable(isWritable)))
-        if isWritable { resume() }
+        guard isWritable else { return }
+        current.group?.sendLinesSoon()
+        resume()
     }
 
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
@@ -207,6 +215,7 @@ final class HTTPConnection: ChannelDuplexHandler {
             presence.noteInputClosed(
                 at: loop.eventLoop.now, awaitsLockRequest: current.dialect.needsCleanup && queue.isEmpty)
             if let slot { loop.noteInputClosed(slot: slot) }
+            current.group?.noteInputClosed()
             perform(report(.inputClosed))
             resume()
         case let opened as SecureChannel.Opened where client != nil:
@@ -358,9 +367,9 @@ final class HTTPConnection: ChannelDuplexHandler {
         guard reportHead(framing, awaitsContinue: fields.expectsContinue && fields.hasBody) else { return }
         do throws(HTTPFailure) {
             let request = try ClientRequest(
-                RequestMethod(head.method), head.uri, in: current.dialect, fields, from: context?.channel.remoteAddress,
-                loop)
+                RequestMethod(head.method), head.uri, in: current.dialect, fields, from: remoteAddress, loop)
             current.request = request
+            if request.endpoint.traits.contains(.isGroup) { current.group = WriteGroup(fields, on: self) }
             // The mode can change while the connection is open.
             if !isAdmitted, !loop.authenticator.isEnforcing {
                 try LocalAccess.admit(context?.channel, to: loop.service.status, isAdminPort: loop.isAdmin)
@@ -369,7 +378,8 @@ final class HTTPConnection: ChannelDuplexHandler {
             let requestLimits = try request.requestLimits(fields, isReserved: isReserved, isLocal: isLocal)
             tokenID = request.tokenID
             // A watch's filter is built from its URL, and would wait for the body outside the watchers' budget.
-            if fields.hasBody { try hold(head.uri.utf8.count * Self.memoryPerURLByte) }
+            if fields.hasBody { current.bytes = head.uri.utf8.count * Self.memoryPerURLByte }
+            guard reserve(current.bytes) else { throw .tooManyBodies }
             perform(report(.accepted(requestLimits)))
             // A doubtful token is checked while a large body arrives. Otherwise anybody could hold memory for a body
             // by making up a token.
@@ -391,12 +401,8 @@ final class HTTPConnection: ChannelDuplexHandler {
     }
 
     private func keep(_ bytes: ByteBuffer) {
-        let before = current.body?.readableBytes ?? 0
-        let count = before + bytes.readableBytes
-        if count >= GatewayOptions.countedBodyBytes {
-            let uncounted = before < GatewayOptions.countedBodyBytes ? count : bytes.readableBytes
-            guard let slot, loop.collect(uncounted, slot: slot) else { return rejectBody() }
-        }
+        current.bytes += bytes.readableBytes
+        guard reserve(current.bytes) else { return rejectBody() }
         if current.body == nil {
             current.body = bytes
         } else {
@@ -406,27 +412,19 @@ final class HTTPConnection: ChannelDuplexHandler {
 
     /// Forgets the request in progress. The rest of its body may still arrive, so its pieces go on being counted.
     func finishRequest() {
-        dropBody()
-        releaseMemory()
+        _ = reserve(0)
         current = RequestState(pieces: current.pieces)
     }
 
-    private func hold(_ bytes: Int) throws(HTTPFailure) {
-        guard bytes >= GatewayOptions.countedBodyBytes, let slot else { return }
-        guard loop.collect(bytes, slot: slot) else { throw .tooManyBodies }
-        current.holdsMemory = true
-    }
-
-    func releaseMemory() {
-        guard current.holdsMemory, let slot else { return }
-        current.holdsMemory = false
-        loop.releaseBody(slot: slot)
-    }
-
-    private func dropBody() {
-        guard let count = current.body?.readableBytes else { return }
-        current.body = nil
-        if let slot, count >= GatewayOptions.countedBodyBytes { loop.releaseBody(slot: slot) }
+    /// Sets how much memory the request in progress holds.
+    ///
+    /// - Returns: false if there is no room for an increase.
+    func reserve(_ bytes: Int) -> Bool {
+        let counted: Int = bytes < GatewayOptions.countedBodyBytes ? 0 : bytes
+        guard counted != reservedBytes, let slot else { return true }
+        guard loop.changeBodyMemory(by: counted - reservedBytes, slot: slot) else { return false }
+        reservedBytes = counted
+        return true
     }
 
     private func rejectBody() {
@@ -437,11 +435,13 @@ final class HTTPConnection: ChannelDuplexHandler {
         guard let slot else { return close() }
         current.timer?.start = MonotonicClock.now
         let bytes: Int = current.body?.readableBytes ?? 0
-        guard bytes >= TurnScheduler.largeBodyBytes, current.request?.endpoint.traits.contains(.renewsLeases) != true,
-            !loop.turns.admitsBody(bytes: bytes)
+        guard bytes >= TurnScheduler.minQueuedBytes, let traits = current.request?.endpoint.traits,
+            !traits.contains(.renewsLeases)
         else { return serve() }
+        let body = TurnScheduler.Body(bytes: bytes, isGroup: traits.contains(.isGroup))
+        guard !loop.turns.admits(body) else { return serve() }
         current.awaitsParsing = true
-        loop.turns.awaitTurn(forBody: bytes, of: loop.source(of: slot)) { [self] in
+        loop.turns.awaitTurn(for: body, of: loop.source(of: slot)) { [self] in
             // It may have been answered or closed meanwhile.
             guard current.awaitsParsing, self.slot != nil else { return }
             current.awaitsParsing = false
@@ -455,12 +455,9 @@ final class HTTPConnection: ChannelDuplexHandler {
         if current.dialect.needsCleanup { presence.noteLockRequest(at: loop.eventLoop.now) }
         do throws(HTTPFailure) {
             if current.request?.isForLeader == true, hasLeftBeforeStart { throw .givenUp }
-            let body = current.body ?? Self.noBody
-            dropBody()
+            let body = current.body.take() ?? Self.noBody
             stopCheckingToken()
             guard let step = try current.request?.serve(body) else { return }
-            // The node's budget counts only writes, and a transaction may wait for a read.
-            if case .query = step { try hold(body.readableBytes) }
             try take(step)
         } catch {
             answer(error)
@@ -492,6 +489,11 @@ final class HTTPConnection: ChannelDuplexHandler {
 
     var hasLeftBeforeStart: Bool { ClientPresence.hasLeftBeforeStart(socket) }
 
-    /// Whether the client is on this machine. NIO asked the system for the address when it accepted the connection.
-    private var isLocal: Bool { context?.channel.remoteAddress?.isLoopback ?? false }
+    /// NIO asked the system for it when it accepted the connection.
+    var remoteAddress: SocketAddress? { context?.channel.remoteAddress }
+
+    var isWritable: Bool { context?.channel.isWritable ?? false }
+
+    /// Whether the client is on this machine.
+    private var isLocal: Bool { remoteAddress?.isLoopback ?? false }
 }

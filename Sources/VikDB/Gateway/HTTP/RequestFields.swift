@@ -1,3 +1,4 @@
+import NIOCore
 import VikWire
 
 /// The request headers that VikDB uses, parsed in one pass.
@@ -111,6 +112,16 @@ package struct RequestFields: Equatable {
             throw HTTPFailure(
                 .expectationFailed, "header \"Expect\" is unknown, expected 100-continue", closes: true)
         }
+    }
+
+    /// The fields of an element of the request that has these.
+    func replacingContent(with element: GroupedRequest) -> RequestFields {
+        var fields: RequestFields = self
+        fields.contentLength = element.body?.readableBytes
+        fields.isChunked = false
+        fields.preconditions = element.preconditions
+        fields.idempotency = element.idempotency
+        return fields
     }
 
     /// Accepts a number only as this node would write it: a proxy may read a leading zero as octal.

@@ -24,10 +24,13 @@ struct RequestState {
     var mayShowDialog: Bool = false
     /// Whether the node is catching up to check the request's token while the body arrives.
     var isCheckingToken: Bool = false
-    /// The body so far, counted by ``GatewayLoop/collect(_:slot:)`` once it is large.
+    /// The body so far.
     var body: ByteBuffer?
-    /// Whether what was parsed from the request counts as a body, until it is no longer only read.
-    var holdsMemory: Bool = false
+    /// The memory that the target and the body take, or what was parsed from them. It is 0 once the request has gone
+    /// on to anything but a read.
+    var bytes: Int = 0
+    /// Set for `/kv/multi`.
+    var group: WriteGroup?
     /// Whether the body is complete, and waits for its turn to be parsed.
     var awaitsParsing: Bool = false
     var pieces = BodyPieces()

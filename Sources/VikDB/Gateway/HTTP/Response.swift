@@ -62,7 +62,7 @@ package struct Response {
         case folder(LogIndex)
         /// A backup of the state at this index, or log entries that were read at it.
         case backup(LogIndex)
-        /// A stream of change lines, which proxies must not buffer.
+        /// A stream of changes, or of the results of a group, which proxies must not buffer.
         case changes(WatchFormat)
     }
 

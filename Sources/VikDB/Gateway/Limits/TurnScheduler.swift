@@ -5,6 +5,20 @@ import VikService
 /// Divides an event loop's time, so that neither large responses nor pipelining clients keep it from its sockets. What
 /// does not fit waits for the next round. Bound to that loop.
 final class TurnScheduler {
+    /// A request's body that is ready to be parsed.
+    struct Body {
+        /// In bytes that take as long to parse.
+        fileprivate let cost: Int
+        fileprivate let isBulk: Bool
+
+        /// A group stands for many small requests. It takes longer than its size suggests, and must not wait behind
+        /// bulk work, because they would not. A client's grouped gets are below the size for that.
+        init(bytes: Int, isGroup: Bool) {
+            cost = isGroup ? 4 * bytes : bytes
+            isBulk = !isGroup && bytes >= 64 << 10
+        }
+    }
+
     /// The pause between rounds. It is needed because the event loop polls its sockets only when no task is due.
     private static let roundPause: TimeAmount = .microseconds(50)
     /// Turns per round, limited so that thousands of pipelining clients delay the others no more than a few do.
@@ -14,22 +28,17 @@ final class TurnScheduler {
     private static let maxBusyTime: TimeAmount = .milliseconds(5)
 
     /// Bodies of this size are parsed in turns, so that smaller requests pass them.
-    static let largeBodyBytes: Int = 1 << 10
+    static let minQueuedBytes: Int = 1 << 10
     /// Parsed requests bring replies. If those outlasted the pause, rounds would follow each other without a poll.
     private static let parsingPause: TimeAmount = .milliseconds(1)
-    /// A few milliseconds of parsing.
-    private static let maxParsedBytes: Int = 256 << 10
 
     private let eventLoop: any EventLoop
     private let service: any KeyValueService
     /// Each resumes a connection with pipelined requests.
     private var turns: CircularBuffer<() -> Void> = []
     private var deferred: [() -> Void] = []
-    /// The large bodies that wait, by client, and the order in which those clients take turns.
-    private var bodies: [SourceAddress: CircularBuffer<(bytes: Int, parse: () -> Void)>] = [:]
-    private var senders: CircularBuffer<SourceAddress> = []
-    /// Since the last round.
-    private var parsedBytes: Int = 0
+    private let bodies = BodyQueue()
+    private let bulkBodies = BodyQueue()
     private var isRoundDue: Bool = false
     /// Spent since the last round.
     private var busyTime: TimeAmount = .zero
@@ -66,28 +75,12 @@ final class TurnScheduler {
         scheduleRound()
     }
 
-    /// Whether a large body may be parsed at once. Otherwise it must await its turn.
-    func admitsBody(bytes: Int) -> Bool {
-        guard senders.isEmpty, parsedBytes < Self.maxParsedBytes else { return false }
-        parsedBytes += bytes
-        return true
-    }
+    /// Whether a body may be parsed at once. Otherwise it must await its turn.
+    func admits(_ body: Body) -> Bool { (body.isBulk ? bulkBodies : bodies).admits(cost: body.cost) }
 
-    func awaitTurn(forBody bytes: Int, of source: SourceAddress, _ parse: @escaping () -> Void) {
-        if bodies[source] == nil { senders.append(source) }
-        bodies[source, default: []].append((bytes, parse))
+    func awaitTurn(for body: Body, of source: SourceAddress, _ parse: @escaping () -> Void) {
+        (body.isBulk ? bulkBodies : bodies).append(cost: body.cost, of: source, parse)
         scheduleRound()
-    }
-
-    private func parseBodies() {
-        parsedBytes = 0
-        while parsedBytes < Self.maxParsedBytes, let source = senders.popFirst(),
-            let body = bodies[source]?.removeFirst()
-        {
-            if bodies[source]?.isEmpty == true { bodies[source] = nil } else { senders.append(source) }
-            parsedBytes += body.bytes
-            body.parse()
-        }
     }
 
     private func scheduleRound(after pause: TimeAmount = roundPause) {
@@ -105,10 +98,45 @@ final class TurnScheduler {
             turn()
             if eventLoop.now - start >= Self.maxBusyTime { break }
         }
-        parseBodies()
+        bodies.parseNext()
+        bulkBodies.parseNext()
         service.flush()
         isRoundDue = false
-        if !senders.isEmpty { scheduleRound(after: Self.parsingPause) }
+        if !bodies.isEmpty || !bulkBodies.isEmpty { scheduleRound(after: Self.parsingPause) }
         if !turns.isEmpty || !deferred.isEmpty { scheduleRound() }
+    }
+}
+
+/// Bodies that wait to be parsed. Their clients take turns.
+private final class BodyQueue {
+    /// A few milliseconds of parsing.
+    private static let maxCost: Int = 256 << 10
+
+    private var bodies: [SourceAddress: CircularBuffer<(cost: Int, parse: () -> Void)>] = [:]
+    private var senders: CircularBuffer<SourceAddress> = []
+    /// Since the last round.
+    private var spent: Int = 0
+
+    var isEmpty: Bool { senders.isEmpty }
+
+    func admits(cost: Int) -> Bool {
+        guard isEmpty, spent < Self.maxCost else { return false }
+        spent += cost
+        return true
+    }
+
+    func append(cost: Int, of source: SourceAddress, _ parse: @escaping () -> Void) {
+        if bodies[source] == nil { senders.append(source) }
+        bodies[source, default: []].append((cost, parse))
+    }
+
+    /// Parses one round's share.
+    func parseNext() {
+        spent = 0
+        while spent < Self.maxCost, let source = senders.popFirst(), let body = bodies[source]?.removeFirst() {
+            if bodies[source]?.isEmpty == true { bodies[source] = nil } else { senders.append(source) }
+            spent += body.cost
+            body.parse()
+        }
     }
 }

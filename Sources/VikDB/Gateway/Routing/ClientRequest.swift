@@ -46,6 +46,7 @@ final class ClientRequest {
             case .serve(let body): body.readableBytes
             case .retake(.write(let write, _)): write.bytes
             case .retake(.propose(let proposal, _)): proposal.bytes
+            case .retake(.serveEach(let requests)): WriteGroup.heldBytes(of: requests)
             case .retake, .reject: 0
             }
         }
@@ -74,7 +75,7 @@ final class ClientRequest {
     /// - Throws: an error response if the path is unknown or does not support the method.
     init(
         _ method: RequestMethod, _ target: String, in dialect: Dialect, _ fields: RequestFields,
-        from address: @autoclosure () -> SocketAddress?, _ host: any RequestHost
+        from address: @autoclosure () -> SocketAddress?, _ host: any RequestHost, isGrouped: Bool = false
     ) throws(HTTPFailure) {
         let (target, authority) = try RequestTarget.originForm(target)
         let options = host.options
@@ -93,13 +94,13 @@ final class ClientRequest {
         let hasToken = fields.authorization != nil && host.authenticator.isInUse
         // Clients drop their credentials at a redirect, and may be unable to send a raw value again.
         let hasRawBody = endpoint.body?(options.limits).isJSON == false
-        let isNeverRedirected = hasToken || hasRawBody || endpoint.traits.contains(.isNeverRedirected)
-        let forwardsByDefault = hasToken || options.forwardsWrites
+        let isNeverRedirected = isGrouped || hasToken || hasRawBody || endpoint.traits.contains(.isNeverRedirected)
+        let forwardsByDefault = isGrouped || hasToken || options.forwardsWrites
         context = RequestContext(
             LeaderRedirect.Request(target: target, host: authority ?? fields.host), fields,
             acceptsSessions: dialect.acceptsSessions,
             mayBeForwarded: try Self.mayBeForwarded(endpoint, target, byDefault: forwardsByDefault),
-            isNeverRedirected: isNeverRedirected, host: host)
+            isNeverRedirected: isNeverRedirected, isGrouped: isGrouped, host: host)
         if fields.authorization != nil || authenticator.isInUse || endpoint.rejectionOfOthers != nil {
             access = RequestAccess(endpoint, context, from: address())
         }
@@ -120,7 +121,7 @@ final class ClientRequest {
 
     /// Whether this node may forward the request to the leader, where it could arrive after later requests that its
     /// client sent elsewhere. Even a leader forwards pending requests if it resumes after another node was elected.
-    var isForLeader: Bool { context.mayBeForwarded }
+    var isForLeader: Bool { context.mayBeForwarded || endpoint.traits.contains(.isGroup) }
 
     // MARK: Steps
 
@@ -155,7 +156,7 @@ final class ClientRequest {
     /// - Returns: `step`.
     private func enterState(for step: RequestStep) -> RequestStep {
         switch step {
-        case .respond: state = .responding
+        case .respond, .serveEach: state = .responding
         case .write: preconditionFailure("a write is sealed before it reaches the node")
         case .propose(let proposal, let then):
             state = .writing(then: then)
@@ -255,8 +256,15 @@ final class ClientRequest {
 
     // MARK: Writes that are sent more than once
 
-    /// Whether the write was sent again although an earlier attempt may still take effect.
-    var hasOpenAttempt: Bool { retries?.lost != nil }
+    /// Ends the request with a failure, and returns that with the outcome that its client is told.
+    func end(with failure: HTTPFailure) -> HTTPFailure {
+        var failure: HTTPFailure = failure
+        if endpoint.isWrite, failure.outcome == nil { failure.outcome = .notApplied }
+        // The write was sent again although an earlier attempt may still take effect.
+        if retries?.lost != nil { failure.outcome = .unknown }
+        noteEnd(with: failure)
+        return failure
+    }
 
     private func failure(ofWrite rejection: Rejection) -> HTTPFailure {
         let failure = HTTPFailure.write(rejected: rejection, redirect: context.redirection)

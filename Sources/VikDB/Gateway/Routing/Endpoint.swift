@@ -51,6 +51,10 @@ final class Endpoint: Sendable {
         static let isForBackups = Traits(rawValue: 1 << 9)
         /// The body never waits for its turn to be parsed, because a late renewal costs its leases.
         static let renewsLeases = Traits(rawValue: 1 << 10)
+        /// The body holds other requests, which are forwarded whatever this one says.
+        static let isGroup = Traits(rawValue: 1 << 11)
+        /// It may be one of those.
+        static let mayBeGrouped = Traits(rawValue: 1 << 12)
     }
 
     /// How `If-Match` and `If-None-Match` are handled.

@@ -25,11 +25,15 @@ enum EndpointTable {
             body: { BodyLimit(bytes: $0.maxBatchBodyBytes, cause: $0.batch) }
         ) { _, _, _ in BatchHandler() },
         Endpoint(
-            "/kv/txn", [.post], .token, .write, .mayOnlyRead, preconditions: .rejected,
+            "/kv/txn", [.post], .token, .write, [.mayOnlyRead, .mayBeGrouped], preconditions: .rejected,
             body: { BodyLimit(bytes: $0.maxTransactionBodyBytes, cause: $0.batch) }
         ) { _, _, _ in TransactionHandler() },
         Endpoint(
-            "/kv/:key", [.put], .token, .write, preconditions: .ofOneKey,
+            "/kv/multi", [.post], .token, .write, .isGroup, preconditions: .rejected,
+            body: { _ in BodyLimit(bytes: GatewayLimits.groupBody.value, cause: GatewayLimits.groupBody) }
+        ) { _, _, _ in MultiHandler() },
+        Endpoint(
+            "/kv/:key", [.put], .token, .write, .mayBeGrouped, preconditions: .ofOneKey,
             body: { BodyLimit(bytes: $0.maxPutBodyBytes, cause: $0.value) }
         ) { name, _, _ throws(HTTPFailure) in
             PutHandler(key: try RequestTarget.key(inBase64: name))
@@ -38,7 +42,8 @@ enum EndpointTable {
             name, query, _ throws(HTTPFailure) in
             try GetHandler(key: try RequestTarget.key(inBase64: name), query: query, isRaw: false)
         },
-        Endpoint("/kv/:key", [.delete], .token, .write, preconditions: .ofOneKey) { name, _, _ throws(HTTPFailure) in
+        Endpoint("/kv/:key", [.delete], .token, .write, .mayBeGrouped, preconditions: .ofOneKey) {
+            name, _, _ throws(HTTPFailure) in
             DeleteHandler(key: try RequestTarget.key(inBase64: name), isRaw: false)
         },
         Endpoint(

@@ -74,8 +74,8 @@ extension TypedQuery<RangePage> {
 }
 
 extension TypedQuery<(decision: Decision, reads: [TransactionReadResult])> {
-    static func transaction(_ transaction: Transaction, _ reads: TransactionReads) -> Self {
-        Self(query: .decide(transaction, reads)) {
+    static func transaction(_ transaction: Transaction, _ reads: TransactionReads, isLarge: Bool = true) -> Self {
+        Self(query: .decide(transaction, reads), isLarge: isLarge) {
             if case .decided(let decision, let reads) = $0 { (decision, reads) } else { nil }
         }
     }

@@ -66,6 +66,8 @@ indirect enum RequestStep {
     case watch(WatchRequest, head: Response?, then: Continuation<WatchResult>)
     /// Streams a backup after the head for its index.
     case backUp(ReadOptions, head: (LogIndex) -> Response)
+    /// Serves each of these requests, and responds with a line for each.
+    case serveEach([GroupedRequest])
     /// Waits until the node has applied everything that was acknowledged before, while the request holds this much
     /// memory. Handlers never return it.
     case catchUp(heldBytes: Int)
@@ -130,13 +132,16 @@ final class RequestContext {
     /// Set if the body is a raw value, which the client may be unable to resend, if the request has credentials, which
     /// clients drop at a redirect, or if the endpoint never redirects.
     private let isNeverRedirected: Bool
+    /// Whether it is an element of `/kv/multi`.
+    let isGrouped: Bool
 
     init(
         _ origin: LeaderRedirect.Request, _ fields: RequestFields, acceptsSessions: Bool, mayBeForwarded: Bool,
-        isNeverRedirected: Bool, host: any RequestHost
+        isNeverRedirected: Bool, isGrouped: Bool, host: any RequestHost
     ) {
         self.host = host
         self.isNeverRedirected = isNeverRedirected
+        self.isGrouped = isGrouped
         self.origin = origin
         preconditions = fields.preconditions
         idempotency = fields.idempotency

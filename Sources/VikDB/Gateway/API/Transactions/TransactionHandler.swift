@@ -4,11 +4,15 @@ import VikWire
 
 /// `POST /kv/txn`.
 struct TransactionHandler: RequestHandler {
+    /// As much as one get may return by default.
+    private static let maxSmallReadBytes: Int = 1 << 20
+
     /// Set once the body has been read, and only if writes are audited.
     private(set) var subject: AuditRecord.Subject?
 
     mutating func serve(_ body: ByteBuffer, _ context: RequestContext) throws(HTTPFailure) -> RequestStep {
         let request = try TransactionRequest(body, context.limits)
+        if context.isGrouped, !request.mayBeGrouped { throw .cannotBeGrouped }
         if request.conditions.level == .leaseIDs { try context.require(.leaseIDs) }
         guard request.writes else { return Self.evaluate(request, context) }
         if context.host.auditLog?.includesWrites == true {
@@ -20,11 +24,18 @@ struct TransactionHandler: RequestHandler {
         }
     }
 
-    /// A transaction that only reads needs no log entry.
-    private static func evaluate(_ request: TransactionRequest, _ context: RequestContext) -> RequestStep {
-        .read(.transaction(request.transaction, request.reads(context.limits)), .linearizable) {
-            read, _ throws(HTTPFailure) in
+    /// A transaction that only reads needs no log entry. It waits behind scans only if its values turn out to be large,
+    /// because clients send their gets in this way.
+    private static func evaluate(
+        _ request: TransactionRequest, _ context: RequestContext, isLarge: Bool = false
+    ) -> RequestStep {
+        var wanted: TransactionReads = request.reads(context.limits)
+        let mayReadMore: Bool = !isLarge && wanted.maxBytes > maxSmallReadBytes
+        if mayReadMore { wanted.maxBytes = maxSmallReadBytes }
+        return .read(.transaction(request.transaction, wanted, isLarge: isLarge), .linearizable) {
+            read, context throws(HTTPFailure) in
             let (decision, reads) = read.value
+            if mayReadMore, reads.contains(.omitted) { return evaluate(request, context, isLarge: true) }
             if let rejection = HTTPFailure.rejection(decision) { throw rejection }
             return .respond(.transactionDone(decision, reads, of: request, version: nil, index: read.index))
         }

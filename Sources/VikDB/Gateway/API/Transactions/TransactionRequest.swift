@@ -29,6 +29,12 @@ package struct TransactionRequest: Equatable {
     /// Any node can serve a read-only transaction, and nothing enters the log.
     var writes: Bool { !then.operations.isEmpty || !otherwise.operations.isEmpty }
 
+    /// Whether it is a write whose cost and response are as small as its body.
+    var mayBeGrouped: Bool {
+        let allowed: [Item] = [.put(returnsPrevious: false), .delete(returnsPrevious: false), .increment]
+        return writes && then.items.allSatisfy(allowed.contains) && otherwise.items.allSatisfy(allowed.contains)
+    }
+
     package var transaction: Transaction {
         Transaction(conditions: conditions, then: then.operations, otherwise: otherwise.operations)
     }
@@ -69,6 +75,14 @@ package struct TransactionRequest: Equatable {
     }
 }
 
+/// Names an element of a list. Only an error needs the text.
+private struct Place: CustomStringConvertible {
+    let list: String
+    let position: Int
+
+    var description: String { "\"\(list)\"[\(position)]" }
+}
+
 /// Parses the parts of a transaction and tracks their totals against its limits.
 private struct TransactionParser {
     private let limits: GatewayLimits
@@ -88,7 +102,7 @@ private struct TransactionParser {
         var conditions: [Transaction.Condition] = []
         try reader.beginArray(bytes)
         while try reader.nextElement(after: conditions.count, in: bytes) {
-            try take("\"if\"", after: conditions.count)
+            try take("if", after: conditions.count)
             try HTTPFailure.inElement(conditions.count) { () throws(HTTPFailure) in
                 conditions.append(try condition(at: conditions.count, &reader, bytes))
             }
@@ -102,9 +116,9 @@ private struct TransactionParser {
         var side = TransactionRequest.Side()
         try reader.beginArray(bytes)
         while try reader.nextElement(after: side.items.count, in: bytes) {
-            try take("\"\(name)\"", after: side.items.count)
+            try take(name, after: side.items.count)
             try HTTPFailure.inElement(side.items.count) { () throws(HTTPFailure) in
-                try operation("\"\(name)\"[\(side.items.count)]", into: &side, &reader, bytes)
+                try operation(Place(list: name, position: side.items.count), into: &side, &reader, bytes)
             }
         }
         return side
@@ -115,10 +129,10 @@ private struct TransactionParser {
         count += 1
         guard count <= limits.maxTransactionOperations else {
             throw .tooLarge(
-                "with \(name) the transaction has too many conditions and operations", limits.transaction)
+                "with \"\(name)\" the transaction has too many conditions and operations", limits.transaction)
         }
         guard others < GatewayLimits.transactionList.value else {
-            throw .tooLarge("\(name) has too many elements", GatewayLimits.transactionList)
+            throw .tooLarge("\"\(name)\" has too many elements", GatewayLimits.transactionList)
         }
     }
 
@@ -129,7 +143,7 @@ private struct TransactionParser {
     private mutating func condition(
         at position: Int, _ reader: inout JSONReader, _ bytes: Span<UInt8>
     ) throws(HTTPFailure) -> Transaction.Condition {
-        let name = "\"if\"[\(position)]"
+        let name = Place(list: "if", position: position)
         var fields = FieldSet<ConditionField>()
         var key: [UInt8]?
         var target = ""
@@ -164,7 +178,7 @@ private struct TransactionParser {
             key: key, try test(name, target, try Self.comparison(comparison, name), operand, reader, bytes))
     }
 
-    private static func comparison(_ text: String, _ name: String) throws(HTTPFailure) -> Transaction.Comparison {
+    private static func comparison(_ text: String, _ name: Place) throws(HTTPFailure) -> Transaction.Comparison {
         switch text {
         case "==": .equal
         case "!=": .notEqual
@@ -175,7 +189,7 @@ private struct TransactionParser {
     }
 
     private mutating func test(
-        _ name: String, _ target: String, _ comparison: Transaction.Comparison, _ operand: JSONReader.Scalar,
+        _ name: Place, _ target: String, _ comparison: Transaction.Comparison, _ operand: JSONReader.Scalar,
         _ reader: JSONReader, _ bytes: Span<UInt8>
     ) throws(HTTPFailure) -> Transaction.Test {
         switch (target, operand) {
@@ -239,7 +253,7 @@ private struct TransactionParser {
     }
 
     private mutating func operation(
-        _ name: String, into side: inout TransactionRequest.Side, _ reader: inout JSONReader, _ bytes: Span<UInt8>
+        _ name: Place, into side: inout TransactionRequest.Side, _ reader: inout JSONReader, _ bytes: Span<UInt8>
     ) throws(HTTPFailure) {
         var seen = FieldSet<OperationField>()
         var fields = Fields()
@@ -290,7 +304,7 @@ private struct TransactionParser {
     }
 
     private mutating func add(
-        _ fields: Fields, _ name: String, to side: inout TransactionRequest.Side
+        _ fields: Fields, _ name: Place, to side: inout TransactionRequest.Side
     ) throws(HTTPFailure) {
         if fields.kind == "delete_range" {
             deletedRanges += 1
@@ -298,9 +312,9 @@ private struct TransactionParser {
                 throw .tooLarge("\(name) deletes one range too many for a transaction", GatewayLimits.deletedRanges)
             }
             side.items.append(.deleteRange)
-            let range = try KeyRange(start: fields.start, end: fields.end, prefix: fields.prefix, name)
+            let range = try KeyRange(start: fields.start, end: fields.end, prefix: fields.prefix, "\(name)")
             try KeyRange.checkDeletion(
-                start: fields.start, end: fields.end, prefix: fields.prefix, isAll: fields.isAll, name)
+                start: fields.start, end: fields.end, prefix: fields.prefix, isAll: fields.isAll, "\(name)")
             side.operations.append(.deleteRange(start: range.start, end: range.end, limit: nil))
             return
         }
@@ -331,7 +345,7 @@ private struct TransactionParser {
     }
 
     private static func touch(
-        _ key: [UInt8], _ fields: Fields, _ name: String
+        _ key: [UInt8], _ fields: Fields, _ name: Place
     ) throws(HTTPFailure) -> Transaction.Operation {
         guard let ttl = fields.lifetime.ttl else { throw .malformed("\(name).ttl is missing") }
         // Without a version, a client could extend a claim that has expired and been taken by another.
@@ -345,10 +359,11 @@ private struct TransactionParser {
     // MARK: Keys and values
 
     private mutating func key(
-        _ name: String, _ limit: GatewayLimits.Limit, _ reader: inout JSONReader, _ bytes: Span<UInt8>
+        _ name: @autoclosure () -> String, _ limit: GatewayLimits.Limit, _ reader: inout JSONReader,
+        _ bytes: Span<UInt8>
     ) throws(HTTPFailure) -> [UInt8] {
-        let key = try data(try reader.readString(bytes), name, limit, reader, bytes)
-        guard !key.isEmpty else { throw .malformed("\(name) is empty, expected 1 to \(limit.value) bytes") }
+        let key = try data(try reader.readString(bytes), name(), limit, reader, bytes)
+        guard !key.isEmpty else { throw .malformed("\(name()) is empty, expected 1 to \(limit.value) bytes") }
         return key
     }
 
@@ -360,11 +375,11 @@ private struct TransactionParser {
     }
 
     private mutating func data(
-        _ literal: JSONReader.StringLiteral, _ name: String, _ limit: GatewayLimits.Limit, _ reader: JSONReader,
-        _ bytes: Span<UInt8>
+        _ literal: JSONReader.StringLiteral, _ name: @autoclosure () -> String, _ limit: GatewayLimits.Limit,
+        _ reader: JSONReader, _ bytes: Span<UInt8>
     ) throws(HTTPFailure) -> [UInt8] {
         var data = ByteStrings()
-        try data.append(literal, reader, bytes, limit, name: name)
+        try data.append(literal, reader, bytes, limit, name: name())
         dataBytes += data.bytes.count
         guard dataBytes <= limits.maxBatchBytes else {
             throw .tooLarge("the transaction has too many bytes of keys and values", limits.batch)

@@ -9,6 +9,7 @@ import contextlib
 import http.client
 import http.server
 import json
+import socket
 import threading
 import uuid
 from dataclasses import dataclass
@@ -78,6 +79,15 @@ class Exchange:
             framing = ("content-length", "transfer-encoding", "connection")
             headers = {name: value for name, value in response.getheaders() if name.lower() not in framing}
             return Response(response.status, response.read(), headers)
+
+    @property
+    def is_awaited(self):
+        """Whether the client still waits for this held response. After a timeout it has closed the connection."""
+        try:
+            self._handler.connection.recv(1, socket.MSG_PEEK | socket.MSG_DONTWAIT)
+        except OSError as error:
+            return isinstance(error, BlockingIOError)
+        return False
 
     def key_of(self, line):
         return self.keys[json.loads(line)["position"]]
@@ -301,11 +311,11 @@ def test_a_get_neither_joins_nor_waits_for_a_slow_group_that_has_left(client, pr
             begin(client, held)
             eventually(lambda: len(read) == len(keys))
             proxy.serve = pass_on
-            has_group, expected = proxy.groups(keys), store_own_values(db, keys)
+            exchanges, expected = proxy.carrying(keys), store_own_values(db, keys)
             begin(client, later)
             assert common_fields(finish(client, later)) == expected
-            # Otherwise the held calls have met a timeout, which frees a lane too.
-            return has_group and set(results_so_far(client, held)) == {"pending"}
+            # A timeout frees a lane too.
+            return any(each.is_group for each in exchanges) and all(each.is_awaited for each in exchanges)
         finally:
             is_over.set()
 
@@ -328,8 +338,8 @@ def test_a_slow_write_does_not_hold_the_lane(client, proxy):
             proxy.wait_for([slow])
             begin(client, calls_on(others, "add:{}"))
             assert all(map(str.isdigit, finish(client, calls_on(others, "add:{}"))))
-            # A second attempt follows a timeout, which frees a lane too.
-            return len(proxy.attempts(slow)) == 1
+            # A timeout frees a lane too.
+            return proxy.carrying([slow])[0].is_awaited
         finally:
             is_over.set()
             finish(client, [f"add:{slow}"])
@@ -598,8 +608,8 @@ def test_a_line_that_comes_early_is_delivered_early(client, proxy, db):
             proxy.wait_for(keys)
             if groups := proxy.groups(keys):
                 finish(client, [f"add:{eventually(lambda: early)[0]}"])
-            # A second attempt follows a timeout, which would deliver the line too.
-            is_in_time = all(len(proxy.attempts(key)) == 1 for key in keys)
+            # A timeout would deliver the line too.
+            is_in_time = all(group.is_awaited for group in groups)
         finally:
             is_over.set()
         assert_added_once(db, keys, finish(client, calls))

@@ -1,4 +1,6 @@
 """A local `./vikdb` cluster, of three nodes by default, for the scripts in this directory."""
+from __future__ import annotations
+
 import http.client
 import json
 import os

@@ -20,8 +20,9 @@ from ._watch import AsyncWatch
 class AsyncClient(Operations):
     """The twin of `Client` for asyncio, with the same arguments. Share it among the tasks of one loop at a time.
 
-    Up to 64 calls are in flight, and others wait their turn, but renewals never wait for them. A cancelled write may
-    still take effect.
+    Gets and small writes that wait at the same time travel in one request, but each keeps its own result and version.
+    Up to 1,024 such calls and 64 requests are in flight. Others wait their turn, but renewals never wait for them. A
+    cancelled write may still take effect.
 
     Each `async with` block has a background task. Cancelling all tasks, as the end of `asyncio.run` does, ends its
     renewals and updates, but releases nothing before the block ends. A lock or lease then counts as lost, and its block

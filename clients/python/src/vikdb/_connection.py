@@ -162,10 +162,12 @@ class Connection:
             await self._receive(limit)
         return None if self._response.is_complete else self._response.pieces.popleft()
 
-    async def read_body(self, limit: Limit) -> bytes:
+    async def read_body(self, limit: Limit, on_piece: Callable[[bytes], None] | None = None) -> bytes:
         pieces = []
         size = 0
         while (piece := await self.read_piece(limit)) is not None:
+            if on_piece:
+                on_piece(piece)
             pieces.append(piece)
             size += len(piece)
             if size > PIECE_BYTES and now() >= limit.deadline:

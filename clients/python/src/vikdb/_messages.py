@@ -39,6 +39,9 @@ class Request:
         searches_balancer: Whether that node may be behind the same endpoint.
         is_stream: Whether the body of a successful response has no end.
         turn: That of an earlier response, whose node a proxy should take again.
+        read_key: That of a get which may travel in a group.
+        element: Returns what stands for a write in /kv/multi, if it may travel there.
+        on_piece: Called with each piece of a successful response's body, as it arrives.
     """
 
     method: str
@@ -53,6 +56,9 @@ class Request:
     searches_balancer: bool = False
     is_stream: bool = False
     turn: int | None = None
+    read_key: bytes = b""
+    element: Callable[[], Json] | None = None
+    on_piece: Callable[[bytes], None] | None = None
 
     def __post_init__(self) -> None:
         if len(self.body) > MAX_REQUEST_BYTES:
@@ -60,6 +66,10 @@ class Request:
         key = self.idempotency_key
         if key is not None and not (isinstance(key, str) and re.fullmatch(r"[!-~]([ -~]*[!-~])?", key)):
             raise ValueError("idempotency_key must be a str of printable ASCII, such as str(uuid.uuid4())")
+
+    @property
+    def size(self) -> int:
+        return len(self.target) + len(self.body) + len(self.idempotency_key or "")
 
     @property
     def is_raw(self) -> bool:
@@ -83,6 +93,7 @@ class Response:
     turn: int = 0
     value: bytes | None = None
     is_stream: bool = False
+    _body = b""
 
     def __init__(self, status: int, headers: dict[str, str], body: bytes = b"", is_raw: bool = False) -> None:
         self.status = status
@@ -98,6 +109,20 @@ class Response:
         fields = decode(body)
         # Only the status of the cluster has no "success".
         self.fields = fields if isinstance(fields.get("success", fields.get("replication")), bool) else {}
+
+    @classmethod
+    def of(cls, status: int, fields: Json, headers: dict[str, str] | None = None) -> "Response":
+        """One call's part of a node's response to a group."""
+        response = cls.__new__(cls)
+        response.status = status
+        response.headers = headers or {}
+        response.fields = fields
+        return response
+
+    @property
+    def is_denial(self) -> bool:
+        """Whether a node, and not a proxy, has found that a right is missing."""
+        return self.status == 403 and bool(self.fields)
 
     @property
     def code(self) -> str | None:

@@ -27,6 +27,8 @@ Pages = AsyncGenerator[Iterable[T], None]
 HISTORY_SEARCH_TIME = 4.0
 HISTORY_SEARCH_INTERVAL = 10.0
 MAX_MEMBERS = 15
+# Those that /kv/multi takes in a transaction.
+_GROUPED_OPERATIONS = ("put", "delete", "increment")
 # In a `next_path`, the version of the scan's first page.
 _PAGES_VERSION = re.compile(r"(?<=[?&]pages=)[0-9]+")
 
@@ -51,8 +53,9 @@ class Operations:
         name = arguments.key_bytes(key)
         path = arguments.raw_path(name) or arguments.key_path(name)
         path = arguments.target(path, at=arguments.point(at, "at"), consistency=_consistency(stale))
+        request = Request("GET", path, reads_past=at is not None, read_key=name if at is None and not stale else b"")
         try:
-            response = await self._router.send(Request("GET", path, reads_past=at is not None))
+            response = await self._router.send(request)
         except KeyNotFound:
             return None
         return parse_entry(response.fields, arguments.key_text(name), value=response.value)
@@ -83,17 +86,22 @@ class Operations:
             on_replay: Called before this returns, if the result is that of an earlier attempt with that key.
         """
         name = arguments.key_bytes(key)
-        body = arguments.to_bytes(value, "the value")
+        data = arguments.to_bytes(value, "the value")
         expiry = arguments.expiry(ttl, lease, keep_ttl)
+
+        def element() -> Json:
+            fields = {"value": arguments.to_base64(data)} | expiry
+            return {"method": "PUT", "path": arguments.key_path(name), "body": fields}
+
         if path := arguments.raw_path(name):
-            path = arguments.target(path, **expiry)
+            path, body = arguments.target(path, **expiry), data
         else:
-            path = arguments.key_path(name)
-            body = encode({"value": arguments.to_base64(body)} | expiry)
+            path, body = arguments.key_path(name), encode(element()["body"])
         headers = arguments.precondition(if_version, if_exists)
         request = Request(
             "PUT", path, body, headers, is_write=True, idempotency_key=idempotency_key, on_replay=on_replay
         )
+        request.element = element
         return int((await self._send(request))["version"])
 
     async def put_many(
@@ -169,6 +177,7 @@ class Operations:
         request = Request(
             "DELETE", path, headers=headers, is_write=True, idempotency_key=idempotency_key, on_replay=on_replay
         )
+        request.element = lambda: {"method": "DELETE", "path": path}
         return int((await self._send(request))["version"])
 
     async def delete_prefix(self, prefix: Data) -> int:
@@ -232,6 +241,8 @@ class Operations:
         if idempotency_key is not None and not is_write:
             raise ValueError("leave out idempotency_key: this transaction writes nothing")
         request = Request("POST", "/kv/txn", encode(body), is_write=is_write, idempotency_key=idempotency_key)
+        if is_write and all(operation["op"] in _GROUPED_OPERATIONS for operation in body["then"] + body["else"]):
+            request.element = lambda: {"method": "POST", "path": "/kv/txn", "body": body}
         fields = await self._send(request)
         branch = body["then" if fields["succeeded"] else "else"]
         has_written = _writes(branch)

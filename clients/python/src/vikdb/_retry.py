@@ -42,6 +42,8 @@ class Attempt:
 
     Attributes:
         is_brief: Whether the call's whole timeout is shorter than that, and so is no measure of the node.
+        forwarding: For a write of keys, the target's parameter `forward`.
+        was_idle: Whether its connection came from the pool. A new one that is slow says nothing against the others.
     """
 
     endpoint: Endpoint
@@ -51,6 +53,9 @@ class Attempt:
     turn: int
     needs_new_connection: bool = False
     is_brief: bool = False
+    forwarding: str = ""
+    was_idle: bool = False
+    was_sent: bool = False
 
 
 class Call:
@@ -96,14 +101,16 @@ class Call:
         target = self._request.target
         headers = self._request.headers | self._route.headers(self._turn)
         silence = self.silence + self._request.poll_time
+        forwarding = ""
         if self._request.writes_keys:
             # A single endpoint may be a load balancer.
             self._is_forwarded = len(self._route.endpoints) == 1 or now < self._route.forward_until
-            target = with_parameter(target, "forward=true" if self._is_forwarded else "forward=false")
+            forwarding = "forward=true" if self._is_forwarded else "forward=false"
+            target = with_parameter(target, forwarding)
             if self._idempotency_key:
                 headers["Idempotency-Key"] = self._idempotency_key
         is_brief = self._failures == 0 and self.deadline - now < self.silence
-        return Attempt(self._endpoint, target, headers, silence, self._turn, self._redials > 0, is_brief)
+        return Attempt(self._endpoint, target, headers, silence, self._turn, self._redials > 0, is_brief, forwarding)
 
     def accept(self, response: Response, now: float) -> bool:
         """Returns whether the request has succeeded."""
@@ -155,6 +162,10 @@ class Call:
         """This process could not make the attempt, which says nothing about the node."""
         self._reason = reason
         self._owes_pause = True
+
+    def follow_route(self) -> None:
+        """After a wait in this process, during which others may have found a failed node."""
+        self._position, self._turn = self._route.position, self._route.turn
 
     def abandon(self, now: float, limit: float = SUSPICIOUS_SILENCE) -> bool:
         """The caller was cancelled or interrupted during the attempt. Returns whether the node may be frozen."""

@@ -3,6 +3,7 @@
 import copy
 import functools
 import logging
+import math
 import ssl
 from dataclasses import dataclass, replace
 
@@ -10,6 +11,7 @@ from ._clock import now
 from ._connection import MIN_UPLOAD_BYTES, Connection, Limit, Phase, lacks_descriptors, rejects_certificate
 from ._endpoint import Endpoint
 from ._errors import Error, Gone, Unavailable
+from ._groups import Group, Groups, MustGoAlone
 from ._log import log
 from ._messages import Request, Response, is_compressed
 from ._pool import Pool
@@ -20,6 +22,8 @@ from ._runtime import AsyncioRuntime, Runtime
 from ._settings import Settings
 from ._token import MAX_TOKEN_CHANGES
 from ._turnstile import Lane, Turnstile
+
+BEHIND_OTHERS = "timed out behind this client's other requests, before the request was sent"
 
 
 @dataclass
@@ -61,6 +65,7 @@ class Router:
         self._uses_reserve = False
         # None if nothing limits the requests but the number of threads, or a place that the caller holds.
         self._lane = Lane.CALLS if isinstance(runtime, AsyncioRuntime) else None
+        self._groups = Groups()
 
     def branch(
         self,
@@ -104,7 +109,7 @@ class Router:
         """Waits for at most `timeout`. The caller must leave the turnstile."""
         turnstile = self.asyncio.lane(lane)
         if not await turnstile.enter(now() + self.timeout):
-            raise Unavailable("timed out behind this client's other requests, before the request was sent")
+            raise Unavailable(BEHIND_OTHERS)
         return turnstile
 
     def close(self) -> None:
@@ -157,7 +162,9 @@ class Router:
         return self.contact.may_be_balanced
 
     async def _send(self, request: Request, began: float) -> Response:
-        turnstile = await self.take_place(self._lane) if self._lane else None
+        # Blocks have other lanes, or none, so their requests never wait for a group.
+        is_grouped = self._lane is Lane.CALLS and self._groups.takes(request)
+        turnstile = await self.take_place(Lane.GROUPED if is_grouped else self._lane) if self._lane else None
         call = None
         try:
             self._pool.review_abandoned()
@@ -168,7 +175,17 @@ class Router:
                 if pause := call.pause(now()):
                     await self.runtime.sleep(pause)
                 token = self.settings.token.current()
-                response = await self._attempt(call, request, token)
+                try:
+                    response = await self._attempt(call, request, token, is_grouped)
+                except MustGoAlone:
+                    response = None
+                    if await (places := self.asyncio.lane(Lane.CALLS)).enter(call.deadline):
+                        assert turnstile
+                        turnstile.leave()
+                        turnstile, is_grouped = places, False
+                        call.follow_route()
+                    else:
+                        call.postpone(BEHIND_OTHERS)
                 if response is None:
                     continue
                 if (
@@ -185,28 +202,25 @@ class Router:
             if call:
                 call.end()
 
-    async def _attempt(self, call: Call, request: Request, token: str | None) -> Response | None:
+    async def _attempt(self, call: Call, request: Request, token: str | None, is_grouped: bool) -> Response | None:
         """None if there was no response, which has then been reported to the call."""
         attempt = call.begin(now())
         if token:
             attempt.headers["Authorization"] = "Bearer " + token
-        is_upload = len(request.body) >= MIN_UPLOAD_BYTES and not request.poll_time
-        limit = Limit(attempt.silence, call.deadline, is_upload)
-        connection = None
         try:
-            connection = await self._connect(attempt, Limit(call.silence, call.deadline))
-            response = await self._exchange(connection, request, attempt, limit)
+            response = await (self._send_in_turn if is_grouped else self._send_alone)(call, request, attempt)
         except OSError as error:
-            was_sent = connection is not None and connection.phase is not Phase.HANDSHAKE
             self._pool.review_abandoned()
             if not (attempt.is_brief and isinstance(error, TimeoutError)):
-                self._report(error, call, attempt.endpoint, was_sent)
-            elif call.time_out(str(error), now(), was_sent=was_sent) and _was_idle(connection):
+                self._report(error, call, attempt.endpoint, attempt.was_sent)
+            elif call.time_out(str(error), now(), was_sent=attempt.was_sent) and attempt.was_idle:
                 self.distrust(attempt.endpoint)
             return None
+        except MustGoAlone:
+            raise
         except BaseException:
             self._pool.review_abandoned()
-            if call.abandon(now()) and _was_idle(connection):
+            if call.abandon(now()) and attempt.was_idle:
                 self.distrust(attempt.endpoint)
             raise
         response.turn = attempt.turn
@@ -218,7 +232,63 @@ class Router:
             self.contact.is_made = True
         if response.status >= 500:
             self.distrust(attempt.endpoint)
+        elif request.read_key and response.is_denial and self._lane is Lane.CALLS:
+            self._groups.note_denial(request)
         return response
+
+    async def _send_alone(self, call: Call, request: Request, attempt: Attempt) -> Response:
+        connection = await self._connect(attempt, Limit(call.silence, call.deadline))
+        attempt.was_idle = connection.was_idle
+        try:
+            return await self._exchange(connection, request, attempt, _limit(request, attempt, call.deadline))
+        finally:
+            attempt.was_sent = connection.phase is not Phase.HANDSHAKE
+
+    async def _send_in_turn(self, call: Call, request: Request, attempt: Attempt) -> Response:
+        """At once if its queue's lane is free, and otherwise with the others that wait for it."""
+        groups = self._groups
+        # That may have changed since the call began.
+        if not groups.takes(request):
+            raise MustGoAlone
+        queue = groups.queue_of(request, attempt)
+        if not (groups.is_free(queue) and (places := self.asyncio.lane(Lane.CALLS)).try_enter()):
+            return await groups.join(queue, request, attempt, call.deadline, self._send_group)
+        with places:
+            lane = groups.occupy(queue)
+            try:
+                return await self._send_alone(call, request, attempt)
+            finally:
+                groups.release(lane)
+
+    async def _send_group(self, group: Group) -> None:
+        """It has no deadline, because it is cancelled when its last caller gives up."""
+        places = self.asyncio.lane(Lane.CALLS)
+        position, turn = self.route.position, self.route.turn
+        await places.enter()
+        with places:
+            # Those ahead may have found that its node has failed.
+            if not self.route.is_at(position, turn):
+                group.settle(None)
+                return
+            limit = Limit(group.attempt.silence, math.inf)
+            connection = await self._connect(group.attempt, limit)
+            group.note_connection(connection.was_idle)
+            try:
+                # Before the group is sealed, so that a write that is cancelled meanwhile stays unsent.
+                if connection.phase is Phase.HANDSHAKE:
+                    await connection.shake_hands(limit)
+                departure = group.seal()
+            except BaseException:
+                if connection.is_waiting:
+                    self._abandon(connection, group.attempt, needs_timer=False)
+                else:
+                    connection.close()
+                raise
+            if departure is None:
+                self._pool.give_back(connection)
+                return
+            request, attempt = departure
+            group.deliver(await self._exchange(connection, request, attempt, _limit(request, attempt, math.inf)))
 
     def _report(self, error: OSError, call: Call, endpoint: Endpoint, was_sent: bool) -> None:
         log(logging.DEBUG, f"a request to {endpoint} failed: {error}")
@@ -268,7 +338,7 @@ class Router:
                     return Stream(headers, connection)
                 connection.close()
                 return Response(status, headers)
-            body = await connection.read_body(limit)
+            body = await connection.read_body(limit, request.on_piece if status == 200 else None)
         except BaseException as error:
             is_abandoned = connection.is_waiting or isinstance(error, TimeoutError) and attempt.is_brief
             if is_abandoned and not request.poll_time and not request.is_stream:
@@ -292,6 +362,5 @@ class Router:
             connection.close()
 
 
-def _was_idle(connection: Connection | None) -> bool:
-    """A new connection that is slow says nothing against those that others have made."""
-    return connection is not None and connection.was_idle
+def _limit(request: Request, attempt: Attempt, deadline: float) -> Limit:
+    return Limit(attempt.silence, deadline, is_upload=len(request.body) >= MIN_UPLOAD_BYTES and not request.poll_time)

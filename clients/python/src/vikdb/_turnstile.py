@@ -9,6 +9,7 @@ from collections import OrderedDict
 from ._clock import now
 
 MAX_CALLS = 64
+MAX_GROUPED_CALLS = 1024
 MAX_BACKGROUND_REQUESTS = 16
 MAX_POLLED_KEYS = 256
 
@@ -17,6 +18,8 @@ class Lane(enum.Enum):
     """A kind of work with a limit of its own, so that it never waits behind another kind."""
 
     CALLS = enum.auto()
+    # Calls that may travel in a group. They need no connection, because each exchange takes a place among CALLS.
+    GROUPED = enum.auto()
     # The requests of blocks that no other lane covers, such as those that take a lock.
     STEPS = enum.auto()
     RELEASES = enum.auto()
@@ -26,6 +29,8 @@ class Lane(enum.Enum):
     @property
     def places(self) -> int:
         """Together the lanes leave at least a quarter of the process's descriptors."""
+        if self is Lane.GROUPED:
+            return MAX_GROUPED_CALLS
         descriptors = resource.getrlimit(resource.RLIMIT_NOFILE)[0]
         shares = {Lane.CALLS: (MAX_CALLS, 4), Lane.POLLS: (MAX_POLLED_KEYS, 8)}
         most, divisor = shares.get(self, (MAX_BACKGROUND_REQUESTS, 16))
@@ -39,10 +44,16 @@ class Turnstile:
         self._free = places
         self._waiters = OrderedDict["asyncio.Future[bool]", None]()
 
+    def try_enter(self) -> bool:
+        """Like `enter`, without waiting."""
+        if not self._free:
+            return False
+        self._free -= 1
+        return True
+
     async def enter(self, deadline: float = math.inf) -> bool:
         """Returns whether the task got a place by the deadline. If so, it must call `leave`."""
-        if self._free:
-            self._free -= 1
+        if self.try_enter():
             return True
         loop = asyncio.get_running_loop()
         waiter: asyncio.Future[bool] = loop.create_future()

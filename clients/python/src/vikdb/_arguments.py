@@ -1,8 +1,8 @@
 """Checks the caller's arguments, and converts them to the form that a node expects."""
 
-import base64
 import math
 import re
+from binascii import b2a_base64
 from datetime import datetime, timedelta, timezone
 from typing import Any
 from urllib.parse import quote
@@ -15,12 +15,13 @@ Json = dict[str, Any]
 # Proxies may decode escapes, merge slashes and resolve dots, which would turn any other key into a different one.
 _PLAIN_SEGMENT = rb"(?!\.\.?(/|$))[A-Za-z0-9._:@-]+"
 _PLAIN_KEY = re.compile(_PLAIN_SEGMENT + rb"(/" + _PLAIN_SEGMENT + rb")*")
+_URL_ALPHABET = bytes.maketrans(b"+/", b"-_")
 
 
 def to_bytes(data: Data, name: str) -> bytes:
     if isinstance(data, str):
         return data.encode("utf-8", "surrogateescape")
-    if isinstance(data, bytes | bytearray | memoryview):
+    if isinstance(data, (bytes, bytearray, memoryview)):
         return bytes(data)
     raise TypeError(f"{name} must be str or bytes, not {type(data).__name__}: convert it with str() or json.dumps()")
 
@@ -37,7 +38,7 @@ def key_text(key: bytes) -> str:
 
 
 def to_base64(data: bytes) -> str:
-    return base64.b64encode(data).decode()
+    return b2a_base64(data, newline=False).decode()
 
 
 def key_path(key: bytes) -> str:
@@ -50,7 +51,7 @@ def raw_path(key: bytes) -> str | None:
 
 
 def _to_url_base64(data: bytes) -> str:
-    return base64.urlsafe_b64encode(data).decode().rstrip("=")
+    return b2a_base64(data).translate(_URL_ALPHABET, b"=\n").decode()
 
 
 def target(path: str, **parameters: bytes | list[bytes] | str | int | None) -> str:
@@ -74,6 +75,8 @@ def target(path: str, **parameters: bytes | list[bytes] | str | int | None) -> s
 def with_parameter(path: str, parameter: str) -> str:
     """Adds `name=value` to the query. A `next_path` may already have that name, with another value."""
     path, _, query = path.partition("?")
+    if not query:
+        return f"{path}?{parameter}"
     name = parameter.partition("=")[0]
     others = [other for other in query.split("&") if other and other.partition("=")[0] != name]
     return path + "?" + "&".join([*others, parameter])

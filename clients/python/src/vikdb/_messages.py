@@ -66,19 +66,13 @@ class Request:
         key = self.idempotency_key
         if key is not None and not (isinstance(key, str) and re.fullmatch(r"[!-~]([ -~]*[!-~])?", key)):
             raise ValueError("idempotency_key must be a str of printable ASCII, such as str(uuid.uuid4())")
-
-    @property
-    def size(self) -> int:
-        return len(self.target) + len(self.body) + len(self.idempotency_key or "")
+        self.size = len(self.target) + len(self.body) + len(key or "")
+        # Such a write must not be applied twice. Requests about leases can be repeated without harm.
+        self.writes_keys = self.is_write and self.target.startswith(("/kv/", "/raw/"))
 
     @property
     def is_raw(self) -> bool:
         return self.target.startswith("/raw/")
-
-    @property
-    def writes_keys(self) -> bool:
-        """Such a write must not be applied twice. Requests about leases can be repeated without harm."""
-        return self.is_write and self.target.startswith(("/kv/", "/raw/"))
 
 
 class Response:
@@ -207,7 +201,7 @@ def encode(fields: Json) -> bytes:
 def decode(text: bytes) -> Json:
     """Empty unless the text is a JSON object."""
     try:
-        fields = json.loads(text)
+        fields = json.loads(text.decode())
     except (ValueError, RecursionError):
         return {}
     return fields if isinstance(fields, dict) else {}

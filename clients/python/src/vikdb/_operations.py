@@ -52,7 +52,10 @@ class Operations:
         """
         name = arguments.key_bytes(key)
         path = arguments.raw_path(name) or arguments.key_path(name)
-        path = arguments.target(path, at=arguments.point(at, "at"), consistency=_consistency(stale))
+        if at is None:
+            path += "?consistency=" + _consistency(stale)
+        else:
+            path = arguments.target(path, at=arguments.point(at, "at"), consistency=_consistency(stale))
         request = Request("GET", path, reads_past=at is not None, read_key=name if at is None and not stale else b"")
         try:
             response = await self._router.send(request)
@@ -94,7 +97,7 @@ class Operations:
             return {"method": "PUT", "path": arguments.key_path(name), "body": fields}
 
         if path := arguments.raw_path(name):
-            path, body = arguments.target(path, **expiry), data
+            path, body = arguments.target(path, **expiry) if expiry else path, data
         else:
             path, body = arguments.key_path(name), encode(element()["body"])
         headers = arguments.precondition(if_version, if_exists)

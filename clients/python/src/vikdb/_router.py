@@ -1,6 +1,5 @@
 """Carries out the attempts that a `Call` chooses, over a pool of connections."""
 
-import copy
 import functools
 import logging
 import math
@@ -78,13 +77,19 @@ class Router:
         uses_reserve: bool = False,
     ) -> "Router":
         """A router that differs in these respects, and shares all else."""
-        router = copy.copy(self)
+        router = self._copy()
         router.route = route or self.route
         router.timeout = timeout or self.timeout
         router.max_silence = max_silence or self.max_silence
         router.runtime = runtime or self.runtime
         router._lane = lane or self._lane
         router._uses_reserve = uses_reserve or self._uses_reserve
+        return router
+
+    def _copy(self) -> "Router":
+        """A lock needs seven, and `copy.copy` is several times as slow."""
+        router = Router.__new__(Router)
+        router.__dict__.update(self.__dict__)
         return router
 
     def for_another_thread(self) -> "Router":
@@ -101,7 +106,7 @@ class Router:
 
     def without_lane(self) -> "Router":
         """For a caller that holds a place for all its requests."""
-        router = copy.copy(self)
+        router = self._copy()
         router._lane = None
         return router
 

@@ -1,7 +1,6 @@
 """The idempotency keys that the client chooses. The cluster remembers only the last write of each slot."""
 
 import os
-import secrets
 
 
 class Slot:
@@ -9,13 +8,13 @@ class Slot:
 
     def __init__(self) -> None:
         self.process = os.getpid()
-        self._id = secrets.token_hex(16)
+        self._id = os.urandom(16).hex()
         self._number = 0
 
     def next_key(self) -> str:
         """Its tail is random, so that the clone of a machine never gets the response to its original's write."""
         self._number += 1
-        return f"slot.{self._id}.{self._number}.{secrets.token_hex(8)}"
+        return f"slot.{self._id}.{self._number}.{os.urandom(8).hex()}"
 
 
 # All clients share these, so a program that makes a client for each job needs no more. Threads need no lock for them.

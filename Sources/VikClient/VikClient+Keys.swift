@@ -91,8 +91,14 @@ extension VikClient {
 
     /// Reads a key; nil if it does not exist.
     public func get(_ key: some VikBytesConvertible, consistency: Consistency = .linearizable) async throws -> Entry? {
+        let key: VikBytes = key.vikBytes
+        var request = try APIRequest.get(key, consistency)
+        if consistency == .linearizable { request.grouping = .get(key: key.data) }
         do {
-            return try EntryBody(parsing: try await send(.get(key, consistency))).entry(key: key.vikBytes)
+            var entry: Entry = try EntryBody(parsing: try await send(request)).entry(key: key)
+            // Only a get that has travelled in a group has it.
+            entry.history = nil
+            return entry
         } catch let error as VikError where error.code == .keyNotFound {
             return nil
         }
@@ -173,7 +179,7 @@ extension VikClient {
         if precondition: Precondition? = nil
     ) async throws -> UInt64 {
         let body = OperationBody(value: value.vikBytes.data).expiring(expiry)
-        return try await write(APIRequest(.put, Self.path(of: key), fields: body.write), if: precondition)
+        return try await write(APIRequest(.put, Self.path(of: key), fields: body.write), .write, if: precondition)
     }
 
     /// Stores up to 1,000 keys atomically, and returns the version that they all get. It costs the nodes less than a
@@ -189,7 +195,7 @@ extension VikClient {
             json.array("values", pairs) { json, pair in json.element(data: pair.value.vikBytes.data) }
             OperationBody().expiring(ttl.map(Expiry.after) ?? .never).write(to: &json)
         }
-        return try await write(request, if: nil)
+        return try await write(request, nil, if: nil)
     }
 
     /// Replaces a key's value without overwriting anyone else's write. The key keeps its expiry.
@@ -225,17 +231,20 @@ extension VikClient {
     /// Deletes a key, and returns the version of the deletion. Deleting a missing key succeeds.
     @discardableResult
     public func delete(_ key: some VikBytesConvertible, if precondition: Precondition? = nil) async throws -> UInt64 {
-        try await write(APIRequest(.delete, Self.path(of: key)), if: precondition)
+        try await write(APIRequest(.delete, Self.path(of: key)), .write, if: precondition)
     }
 
-    private func write(_ request: APIRequest, if precondition: Precondition?) async throws -> UInt64 {
-        struct Body: Decodable {
-            let version: UInt64
-        }
-        var request = request
+    private func write(
+        _ request: consuming APIRequest, _ grouping: APIRequest.Grouping?, if precondition: Precondition?
+    ) async throws -> UInt64 {
         if let precondition { request.fields = [precondition.field] }
         request.idempotencyKey = idempotencyKey
-        return try await send(request, for: Body.self).version
+        request.grouping = grouping
+        let body: ByteBuffer = try await send(request)
+        guard let version = try? EntryBody(parsing: body).version else {
+            throw VikError.unexpectedResponse(toWrite: true)
+        }
+        return version
     }
 
     static func path(of key: some VikBytesConvertible) throws(VikError) -> String {

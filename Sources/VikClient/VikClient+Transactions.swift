@@ -166,6 +166,10 @@ extension VikClient {
         request.isWrite = [then.list, otherwise.list].joined().contains { $0.op != "get" }
         request.mayRepeat = !request.isWrite
         request.idempotencyKey = request.isWrite ? idempotencyKey : nil
+        let mayBeGrouped: Bool = [then.list, otherwise.list].joined().allSatisfy {
+            $0.op == "put" || $0.op == "delete" || $0.op == "increment"
+        }
+        if request.isWrite, mayBeGrouped { request.grouping = .write }
         let json = try await send(request)
         guard let response = try? TransactionResponse(parsing: json), let succeeded = response.succeeded else {
             throw VikError.unexpectedResponse(toWrite: request.isWrite)

@@ -20,8 +20,8 @@ public struct VikClient: Sendable {
         /// request unless ``token`` is set, and whenever a node rejects the token. If it returns another one, the
         /// request is sent again, and watches and held locks continue.
         public var tokenProvider: (@Sendable () async throws -> String)?
-        /// How many requests may be in flight; others wait their turn. As many more may wait for missing keys.
-        /// Watches, locks and held leases have connections of their own.
+        /// How many requests may be in flight; others wait their turn. Calls that wait together share one request. As
+        /// many more may wait for missing keys. Watches, locks and held leases have connections of their own.
         public var maxConnections: Int
         /// Whether writes carry an idempotency key, which lets the client retry them when a node fails. Without one,
         /// those in flight during a failure end with an unknown outcome.

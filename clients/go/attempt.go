@@ -99,10 +99,12 @@ func (a *attempt) run(ctx context.Context) (*reply, error) {
 		return result, nil
 	}
 	defer body.Close()
-	text, err := io.ReadAll(io.LimitReader(body, int64(maxResponseBytes)))
-	if err != nil {
+	// The length is -1 if it is unknown. A buffer that grows would leave several times the body as garbage.
+	buffer := bytes.NewBuffer(make([]byte, 0, least(response.ContentLength, int64(maxResponseBytes))+bytes.MinRead))
+	if _, err := buffer.ReadFrom(io.LimitReader(body, int64(maxResponseBytes))); err != nil {
 		return nil, err
 	}
+	text := buffer.Bytes()
 	if json.Unmarshal(text, result) != nil || !result.isFromNode() {
 		// A foreign body is not quoted, because it may repeat the request's token.
 		result = &reply{status: result.status, header: result.header, route: a.route}

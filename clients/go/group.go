@@ -9,6 +9,7 @@ import (
 	"errors"
 	"net/http"
 	"strconv"
+	"time"
 )
 
 const (
@@ -50,6 +51,8 @@ type group struct {
 	// The grouper's mutex guards the rest.
 	members []*member
 	bytes   int
+	// The earliest of those members' that have no timer; zero if there is none.
+	deadline time.Time
 	// How many members have not left.
 	remaining int
 	// They are nil until the exchange begins.
@@ -66,6 +69,8 @@ type member struct {
 	call                *call
 	done                chan struct{}
 	hasLeft, isFinished bool
+	// Whether its call ends before the node has had its time. That must not cut the exchange short for the others.
+	needsTimer bool
 	outcome
 }
 
@@ -85,8 +90,11 @@ func (m *member) finish(result outcome) {
 	}
 }
 
-func (g *group) add(k *call) *member {
-	m := &member{group: g, call: k, done: make(chan struct{})}
+func (g *group) add(k *call, now time.Time) *member {
+	m := &member{group: g, call: k, done: make(chan struct{}), needsTimer: k.deadline.Sub(now) < 2*k.silence}
+	if !m.needsTimer && (g.deadline.IsZero() || k.deadline.Before(g.deadline)) {
+		g.deadline = k.deadline
+	}
 	g.members = append(g.members, m)
 	g.bytes += len(k.target) + len(k.encodedBody) + 6*len(k.idempotencyKey) + 128
 	g.remaining++
@@ -152,7 +160,7 @@ func (g *group) begin(cancel context.CancelFunc) *attempt {
 		method: http.MethodPost, target: kind.target, isWrite: kind.isWrite, isStream: kind.isWrite, pool: client.calls,
 	}
 	a := client.newAttempt(r, g.route, g.key.token, g.key.isForwarded, g.encode(g.members, g.bytes))
-	a.silence, a.onConnection = g.key.silence, g.seal
+	a.silence, a.deadline, a.onConnection = g.key.silence, g.deadline, g.seal
 	g.grouper.mutex.Lock()
 	defer g.grouper.mutex.Unlock()
 	if g.remaining == 0 {

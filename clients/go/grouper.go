@@ -121,7 +121,7 @@ func (g *grouper) enter(key queueKey, k *call, now time.Time) (*lane, *member) {
 		q.next = &group{grouper: g, key: key, route: k.route}
 		q.timer = time.AfterFunc(laneTime-now.Sub(oldest.takenAt), func() { g.passOn(oldest) })
 	}
-	m := q.next.add(k)
+	m := q.next.add(k, now)
 	if q.next.isFull() {
 		go q.takeNext().send(nil)
 	}

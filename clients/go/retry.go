@@ -243,13 +243,17 @@ func (k *call) join(ctx context.Context, token string, began time.Time) outcome 
 	if lane != nil {
 		return outcome{lane: lane}
 	}
-	timeout := time.NewTimer(k.deadline.Sub(began))
-	defer timeout.Stop()
+	var timeout <-chan time.Time
+	if m.needsTimer {
+		timer := time.NewTimer(k.deadline.Sub(began))
+		defer timer.Stop()
+		timeout = timer.C
+	}
 	select {
 	case <-m.done:
 		return m.outcome
 	case <-ctx.Done():
-	case <-timeout.C:
+	case <-timeout:
 	}
 	a, wasSent, hasLeft := m.leave()
 	if !hasLeft {

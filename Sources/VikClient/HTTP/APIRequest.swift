@@ -17,6 +17,12 @@ package struct APIRequest: Sendable {
         case delete = "DELETE"
     }
 
+    /// How it can travel with other calls.
+    enum Grouping: Sendable {
+        case get(key: Data)
+        case write
+    }
+
     package var method: Method
     /// Includes the query.
     package var path: String
@@ -36,6 +42,8 @@ package struct APIRequest: Sendable {
     var searchesBalancer: Bool = false
     /// How long the node is asked to hold back its response.
     var pollTime = Duration.zero
+    /// Nil if it always goes alone.
+    var grouping: Grouping?
 
     package init(_ method: Method, _ path: String, body: ByteBuffer? = nil) {
         self.method = method
@@ -65,6 +73,13 @@ extension JSONWriter {
     /// Writes nothing if `data` is nil.
     package mutating func field(_ name: StaticString, data: Data?) {
         data?.withUnsafeBytes { field(name, base64: $0.assumingMemoryBound(to: UInt8.self).span) }
+    }
+
+    /// Writes a value that is JSON already.
+    mutating func field(_ name: StaticString, encoded json: ByteBuffer) {
+        self.name(name)
+        bytes.writeImmutableBuffer(json)
+        resume(afterValue: true)
     }
 
     mutating func element(data: Data) {

@@ -137,6 +137,9 @@ package struct ResponseReader {
         try parse { parser, bytes throws(Malformed) in try parser.readBoolean(bytes) }
     }
 
+    /// The position in the text, for a part that is passed on as it is.
+    var offset: Int { parser.offset }
+
     package mutating func skip() throws(VikError) {
         try parse { parser, bytes throws(Malformed) in try parser.skipValue(bytes) }
     }

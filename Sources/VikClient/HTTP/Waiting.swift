@@ -34,10 +34,10 @@ final class Wakeup: Sendable {
 
     /// - Returns: false, without waiting, if the deadline has passed or the task is cancelled.
     func wait(until deadline: Instant?) async -> Bool {
-        let remaining = min(deadline.map { $0 - .now } ?? Self.maxWait, Self.maxWait)
-        guard remaining > .zero, !Task.isCancelled else { return false }
-        let timer = eventLoop.scheduleTask(in: TimeAmount(remaining)) { self.signal() }
-        defer { timer.cancel() }
+        let remaining: Duration? = deadline.map { min($0 - .now, Self.maxWait) }
+        guard remaining ?? Self.maxWait > .zero, !Task.isCancelled else { return false }
+        let timer = remaining.map { eventLoop.scheduleTask(in: TimeAmount($0)) { self.signal() } }
+        defer { timer?.cancel() }
         await withTaskCancellationHandler {
             await withCheckedContinuation { continuation in
                 let isSignalled = state.withLock { state in

@@ -51,7 +51,7 @@ package struct RequestCall: Sendable {
     private(set) var retryAfter: Duration = .zero
 
     private let start: ContinuousClock.Instant
-    private let deadline: ContinuousClock.Instant
+    let deadline: ContinuousClock.Instant
     private let maxAttempt: Duration
     private let hasSingleEndpoint: Bool
     private var schedule: RetrySchedule
@@ -111,12 +111,15 @@ package struct RequestCall: Sendable {
     }
 
     /// - Throws: if the cluster may have forgotten an earlier attempt by now.
+    func idempotencyKey(at now: ContinuousClock.Instant) throws(VikError) -> String? {
+        if idempotencyKey != nil, let openSince, now - openSince >= Self.maxRetryTime { throw .lost(reason) }
+        return idempotencyKey
+    }
+
+    /// - Throws: as ``idempotencyKey(at:)`` does.
     package func transmission(forwarded: Bool, at now: ContinuousClock.Instant) throws(VikError) -> Transmission {
         var sent: APIRequest = request.isRoutedByClient ? request.routed(forwarded: forwarded) : request
-        if let idempotencyKey {
-            if let openSince, now - openSince >= Self.maxRetryTime { throw .lost(reason) }
-            sent.fields.append((name: "Idempotency-Key", value: idempotencyKey))
-        }
+        if let key = try idempotencyKey(at: now) { sent.fields.append((name: "Idempotency-Key", value: key)) }
         let canMoveOn = canRetry && !isLastAttempt
         let patience = canMoveOn ? silence + request.pollTime : max(deadline - attemptStart, maxAttempt)
         return Transmission(request: sent, silence: patience)
@@ -213,7 +216,7 @@ extension APIRequest {
     var isRoutedByClient: Bool { isWrite && path.hasPrefix("/kv/") }
 
     /// The same request, which tells a follower whether to forward it or to redirect.
-    fileprivate func routed(forwarded: Bool) -> APIRequest {
+    func routed(forwarded: Bool) -> APIRequest {
         let parts = path.split(separator: "?", maxSplits: 1)
         let parameters = parts.dropFirst().flatMap { $0.split(separator: "&") }.filter { !$0.hasPrefix("forward=") }
         var write = self

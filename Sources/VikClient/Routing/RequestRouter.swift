@@ -51,6 +51,8 @@ struct RequestRouter: Sendable {
     var choosesIdempotencyKeys = true
     /// The routers of a pool share theirs.
     var abandoned = AbandonedAttempts()
+    /// Set while it serves a call that may travel in a group. It then has no connection of its own.
+    var pool: RouterPool?
 
     /// Whether any node has ever accepted a connection.
     private var hasConnected = false
@@ -222,6 +224,54 @@ struct RequestRouter: Sendable {
 
     /// - Returns: a failure if the request can safely be retried.
     private mutating func exchange(
+        with target: APITarget, _ call: inout RequestCall
+    ) async throws(VikError) -> Result<APIResponse, ConnectionError> {
+        guard let pool else { return try await exchangeAlone(with: target, &call) }
+        let start = Instant.now
+        let member = GroupMember(
+            call.request, idempotencyKey: try call.idempotencyKey(at: start), deadline: call.deadline,
+            needsTimer: call.deadline - start < call.silence * 2)
+        let key = CallGrouper.QueueKey(call.request, target: target, route: route, silence: call.silence)
+        var lane: CallGrouper.Lane?
+        let outcome: GroupMember.Outcome = await pool.grouper.join(member, key, at: start, pool)
+        if outcome.mayHaveArrived {
+            let transmission = try call.transmission(forwarded: route.forwards, at: start)
+            try call.noteLoss(of: transmission, after: .now - start, "\(target) has sent no result")
+        }
+        switch outcome {
+        case .responded(let response):
+            hasConnected = true
+            return .success(response)
+        case .failed(let error, let wasSent):
+            hasConnected = hasConnected || wasSent
+            return .failure(error)
+        case .alone(let given, _): lane = given
+        }
+        defer { if let lane { pool.grouper.release(lane, pool) } }
+        guard var carrier = await pool.takeCarrier(on: route, until: call.deadline) else {
+            return .failure(ConnectionError(RouterPool.noConnectionLeft))
+        }
+        defer {
+            hasConnected = hasConnected || carrier.hasConnected
+            pool.giveBack(carrier: carrier)
+        }
+        let result = try await carrier.exchangeAlone(with: target, &call)
+        if case .success(let response) = result, response.status == 403 { pool.grouper.noteDenial(of: call.request) }
+        return result
+    }
+
+    /// Lends its connection to a group, which sends its request only once a node is known to be there.
+    ///
+    /// - Parameter exchange: returns whether the connection can carry another request.
+    mutating func carry(
+        _ call: RequestCall, to target: APITarget,
+        _ exchange: (NodeConnection) async throws(ConnectionError) -> Bool
+    ) async throws(ConnectionError) {
+        let connection: NodeConnection = try await connect(to: target, probes: call.request.isWrite, call)
+        if try await exchange(connection) { self.connection = connection }
+    }
+
+    private mutating func exchangeAlone(
         with target: APITarget, _ call: inout RequestCall
     ) async throws(VikError) -> Result<APIResponse, ConnectionError> {
         let connection: NodeConnection

@@ -15,6 +15,8 @@ package struct AttemptTimeouts: Sendable {
 /// A kind of request with a limit of its own, so that it never waits behind another kind.
 enum RequestLane {
     case calls
+    /// Calls that may travel in a group. Their routers borrow the connections of ``calls``.
+    case grouped
     /// Long polls for missing keys. The caller has a place in ``RouterPool/missingKeyPolls``.
     case polls
     /// The requests that take a lock or a lease.
@@ -27,7 +29,7 @@ enum RequestLane {
     case confirmations
 
     /// Such requests run on an event loop, and share connections that calls never take.
-    fileprivate var isBackground: Bool { self != .calls && self != .polls }
+    fileprivate var isBackground: Bool { self != .calls && self != .grouped && self != .polls }
 }
 
 /// Shares a limited number of routers, each with one connection, among tasks. Thread-safe.
@@ -37,13 +39,15 @@ final class RouterPool: Sendable {
         var route: RequestRouter.Route
         private var foreground: [RequestRouter] = []
         private var background: [RequestRouter] = []
+        private var grouped: [RequestRouter] = []
 
         init(route: RequestRouter.Route) {
             self.route = route
         }
 
         mutating func withIdleRouters<Value>(of lane: RequestLane, _ body: (inout [RequestRouter]) -> Value) -> Value {
-            lane.isBackground ? body(&background) : body(&foreground)
+            if lane == .grouped { return body(&grouped) }
+            return lane.isBackground ? body(&background) : body(&foreground)
         }
     }
 
@@ -51,6 +55,9 @@ final class RouterPool: Sendable {
     /// Steps, renewals and reads of held keys may each go to another node.
     private static let backgroundRoutes: Int = 3
     private static let maxPolledKeys: Int = 256
+    /// Each write among them uses a slot, of which the cluster stores a limited number.
+    private static let maxGroupedCalls: Int = 1_024
+    static let noConnectionLeft: String = "timed out waiting for one of the client's maxConnections"
 
     let endpoints: [APITarget]
     let dialer: Dialer
@@ -60,6 +67,7 @@ final class RouterPool: Sendable {
     let notice: WaitingNotice
     let lockWarning = RepeatedWarning()
     let facts = ClusterFacts()
+    let grouper = CallGrouper()
     /// Each place is for one key, whose long polls take up to two connections.
     let holderPolls: Turnstile
     let waiterPolls: Turnstile
@@ -67,7 +75,7 @@ final class RouterPool: Sendable {
     let releases: Turnstile
     let registrations: Turnstile
     private let pendingReleases = PendingReleases()
-    private let abandoned = AbandonedAttempts()
+    let abandoned = AbandonedAttempts()
     private let turnstiles: [RequestLane: Turnstile]
     private let usesIdempotencyKeys: Bool
     private let state: Mutex<State>
@@ -95,6 +103,7 @@ final class RouterPool: Sendable {
         registrations = turnstile(atMost: Self.maxPolledKeys, descriptorsPerPlace: 16)
         turnstiles = [
             .calls: Turnstile(places: configuration.maxConnections, dialer),
+            .grouped: Turnstile(places: Self.maxGroupedCalls, dialer),
             .steps: turnstile(atMost: Self.maxBackgroundRequests, descriptorsPerPlace: 16),
         ]
         usesIdempotencyKeys = configuration.usesIdempotencyKeys
@@ -114,6 +123,10 @@ final class RouterPool: Sendable {
     func send(
         _ request: APIRequest, in lane: RequestLane, until deadline: Instant, _ attemptTimeouts: AttemptTimeouts
     ) async throws(VikError) -> APIResponse {
+        let hasKey: Bool = usesIdempotencyKeys || request.idempotencyKey != nil
+        if lane == .calls, attemptTimeouts.isStrict, hasKey || !request.isWrite, grouper.accepts(request) {
+            return try await sendInTurn(request, .grouped, deadline, attemptTimeouts)
+        }
         guard lane.isBackground else { return try await sendInTurn(request, lane, deadline, attemptTimeouts) }
         return try await withTaskExecutorPreference(executor) { () async throws(VikError) in
             try await sendInTurn(request, lane, deadline, attemptTimeouts)
@@ -129,6 +142,25 @@ final class RouterPool: Sendable {
             router.route = state.route
             return router
         }
+    }
+
+    /// A router whose connection a group, or a call that could have joined one, may use. Nil at the deadline.
+    func takeCarrier(on route: RequestRouter.Route, until deadline: Instant) async -> RequestRouter? {
+        guard (try? await turnstiles[.calls]?.enter(until: deadline)) == true else { return nil }
+        var router: RequestRouter = takeRouter(for: .calls)
+        router.route = route
+        router.abandoned = abandoned
+        return router
+    }
+
+    func giveBack(carrier: RequestRouter) {
+        giveBack(carrier, from: .calls)
+        turnstiles[.calls]?.leave()
+    }
+
+    /// For a group that has failed, since the callers that would move on may have gone.
+    func leave(_ route: RequestRouter.Route) {
+        state.withLock { if $0.route == route { $0.route.moveOn(endpointCount: endpoints.count) } }
     }
 
     /// For confirmations, which have routes of their own, and should not replace each other's connections.
@@ -161,8 +193,9 @@ final class RouterPool: Sendable {
     }
 
     func giveBack(_ router: RequestRouter, from lane: RequestLane) {
+        let isPreferred: Bool = router.hasConnection || lane == .grouped
         state.withLock { state in
-            state.withIdleRouters(of: lane) { $0.insert(router, at: router.hasConnection ? $0.endIndex : 0) }
+            state.withIdleRouters(of: lane) { $0.insert(router, at: isPreferred ? $0.endIndex : 0) }
         }
     }
 
@@ -178,12 +211,14 @@ final class RouterPool: Sendable {
     ) async throws(VikError) -> APIResponse {
         let turnstile = turnstiles[lane]
         if let turnstile, try await !turnstile.enter(until: deadline) {
-            let obstacle = lane == .calls ? "one of the client's maxConnections" : "the client's other locks and leases"
-            throw VikError(.unavailable, "timed out waiting for \(obstacle)")
+            guard lane != .calls else { throw VikError(.unavailable, Self.noConnectionLeft) }
+            let others: String = lane == .grouped ? "calls" : "locks and leases"
+            throw VikError(.unavailable, "timed out waiting for the client's other \(others)")
         }
         var router = takeRouter(for: lane)
         router.maxAttempt = attemptTimeouts.maxAttempt
         router.abandoned = abandoned
+        if lane == .grouped { router.pool = self }
         let route = router.route
         let logger = router.dialer.logger
         let start = Instant.now
@@ -193,6 +228,7 @@ final class RouterPool: Sendable {
         defer {
             notice?.endCall()
             if router.route != route { state.withLock { $0.route = router.route } }
+            router.pool = nil
             giveBack(router, from: lane)
             turnstile?.leave()
         }

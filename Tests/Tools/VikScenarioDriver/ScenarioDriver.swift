@@ -8,12 +8,14 @@ import VikClient
 final class ScenarioDriver: Sendable {
     private let configuration: VikClient.Configuration
     private let db: VikClient
+    private let calls = BackgroundCalls()
     private let heldLocks = Atomic(0)
     private let holders = Mutex<[Task<Void, Never>]>([])
     private let mirror = Mutex<VikMirror?>(nil)
     private let seenSums = Mutex<Set<Int>>([])
 
     static func main() throws {
+        if CommandLine.arguments.dropFirst().first == "load" { generateLoad() }
         let driver = try ScenarioDriver(ProcessInfo.processInfo.environment)
         while let line = readLine() {
             Task.detached {
@@ -21,6 +23,19 @@ final class ScenarioDriver: Sendable {
                 FileHandle.standardOutput.write(Data((response + "\n").utf8))
             }
         }
+    }
+
+    private static func generateLoad() -> Never {
+        Task.detached {
+            do {
+                try await LoadGenerator.run(Array(CommandLine.arguments.dropFirst(2)))
+                exit(0)
+            } catch {
+                FileHandle.standardError.write(Data("\(error)\n".utf8))
+                exit(1)
+            }
+        }
+        dispatchMain()
     }
 
     private init(_ environment: [String: String]) throws {
@@ -59,6 +74,9 @@ final class ScenarioDriver: Sendable {
         case "hurried_increments":
             return await hurry(numbers[0], count: numbers[1]) { try await self.db.increment(key) }
         case "crowded_gets": return await crowdedGets(key, milliseconds: numbers[0], callers: numbers[1])
+        case "begin": calls.begin(key, with: db)
+        case "cancel": calls.cancel(key)
+        case "results": return calls.results(of: key)
         case "get_at": return try await db.get(key, at: .version(UInt64(numbers[0])))?.value ?? "missing"
         case "history": return try await db.history(of: key).reduce(0) { count, _ in count + 1 }
         case "scan": return try await scan(key)

@@ -9,10 +9,10 @@ import threading
 import weakref
 
 import pytest
-from support import AUTHORITY, HANG_UP, IDENTITY, PATIENCE, Reply, eventually, failure, relay, success
+from support import AUTHORITY, HANG_UP, IDENTITY, PATIENCE, Reply, eventually, failure, relay, success, tickets
 
 import vikdb
-from vikdb import _groups, _router, _turnstile, txn
+from vikdb import _groups, _retry, _router, _turnstile, txn
 from vikdb._connection import Connection
 
 
@@ -219,7 +219,9 @@ async def test_a_write_that_is_cancelled_while_its_group_connects_stays_unsent(s
 
 
 @pytest.mark.real_time
-async def test_a_call_in_a_group_ends_at_its_timeout(fake_node):
+async def test_a_call_in_a_group_ends_at_its_timeout(fake_node, monkeypatch):
+    monkeypatch.setattr(_retry, "MIN_SILENCE", 600)
+    monkeypatch.setattr(_router, "MAX_SILENCE", 600)
     node = fake_node(success(version=1), Reply(200, [], hangs=True))
     async with connect(node, timeout=0.4) as db:
         _, *errors = await asyncio.gather(*put_all(db, "abc"), return_exceptions=True)
@@ -271,19 +273,17 @@ async def test_a_group_that_has_waited_for_a_place_avoids_the_node_that_has_fail
     assert len(failed.requests) == 1
 
 
-async def test_blocks_never_wait_for_a_group(cluster, fake_node, key):
-    leader = cluster.leader().url
-    node = fake_node(lambda request: Reply(200, [], hangs=True) if "stuck" in request.path else relay(request, leader))
-    async with connect(node) as db:
-        stuck = [asyncio.create_task(call) for call in (db.get("stuck"), db.put("stuck", ""))]
-        await until(lambda: len(node.requests) == 2)
-        async with db.lock(key, ttl=600), db.register(key + "/registered", "", ttl=600):
-            assert not any(lane.waiting for lane in db._router._groups._lanes.values())
-            assert len(db._router._groups._lanes) == 2
-        assert sum("stuck" in path for path in paths(node)) == 2
-        for call in stuck:
-            call.cancel()
-        await asyncio.wait(stuck)
+async def test_blocks_never_wait_for_a_group(async_db, db, key, monkeypatch):
+    queued = []
+    queue_of = _groups.Groups.queue_of
+    monkeypatch.setattr(_groups.Groups, "queue_of", lambda *arguments: queued.append(1) or queue_of(*arguments))
+    with db.lock(key, ttl=600):
+        waiter = asyncio.create_task(async_db.lock(key, ttl=600).acquire())
+        await until(lambda: tickets(db, key))
+    async with await waiter, async_db.register(key + "/registered", "", ttl=600), async_db.mirror(key):
+        assert not queued
+        await async_db.get(key)
+    assert len(queued) == 1
 
 
 @pytest.mark.parametrize("lines", [[], [line(0, 1), line(1, 2)]], ids=["cancelled", "answered"])

@@ -22,7 +22,7 @@ class ResponseParser:
     def __init__(self) -> None:
         self.status = 0
         self.headers: dict[str, str] = {}
-        self.pieces = deque[bytes | None]()
+        self.pieces: deque[bytes | None] = deque()
         self._head = b""
         self._overhead = 0
         self._keeps_alive = False

@@ -23,6 +23,7 @@ import vikdb
 
 TRIALS = 20
 CALLERS = 16
+MAX_LANES = 2
 LIFETIME = 3600
 
 
@@ -134,6 +135,9 @@ class Proxy(http.server.ThreadingHTTPServer):
 
         def serve(self):
             exchange = Exchange(self)
+            # Swift asks this before it writes on a new connection.
+            if self.path == "/livez":
+                return pass_on(exchange)
             self.server.exchanges.append(exchange)
             self.server.is_open.wait(PATIENCE)
             self.server.serve(exchange)
@@ -251,7 +255,7 @@ def test_gets_that_wait_together_travel_together_and_find_their_own_values(clien
         keys = new_keys()
         expected = store_own_values(db, keys)
         assert common_fields(together(client, proxy, calls_on(keys, "get:{}"))) == expected
-        return len(proxy.carrying(keys)) <= 2
+        return len(proxy.carrying(keys)) <= MAX_LANES + 1
 
     repeat_until_true(trial)
 
@@ -266,7 +270,7 @@ def test_writes_that_wait_together_travel_together_and_get_their_own_versions(cl
             entry = db.get(key)
             assert (entry.text, entry.version) == (value, int(version)) if value else entry is None
         assert len({proxy.attempts(key)[0] for key in keys}) == CALLERS
-        return len(proxy.carrying(keys)) <= 2
+        return len(proxy.carrying(keys)) <= MAX_LANES + 1
 
     repeat_until_true(trial)
 
@@ -322,27 +326,27 @@ def test_a_get_neither_joins_nor_waits_for_a_slow_group_that_has_left(client, pr
     repeat_until_true(trial)
 
 
-def test_a_slow_write_does_not_hold_the_lane(client, proxy):
+def test_slow_writes_do_not_hold_the_lanes(client, proxy):
     def trial():
-        slow, *others = new_keys()
-        is_over = threading.Event()
+        slow, others, is_over = new_keys(MAX_LANES), new_keys(), threading.Event()
 
-        def hold_one(exchange):
-            if slow in exchange.keys:
+        def hold_the_slow_ones(exchange):
+            if exchange.keys[0] in slow:
                 is_over.wait(PATIENCE)
             pass_on(exchange)
 
-        proxy.serve = hold_one
+        proxy.serve = hold_the_slow_ones
         try:
-            begin(client, [f"add:{slow}"])
-            proxy.wait_for([slow])
+            for key in slow:
+                begin(client, [f"add:{key}"])
+                proxy.wait_for([key])
             begin(client, calls_on(others, "add:{}"))
             assert all(map(str.isdigit, finish(client, calls_on(others, "add:{}"))))
             # A timeout frees a lane too.
-            return proxy.carrying([slow])[0].is_awaited
+            return all(each.is_awaited for each in proxy.carrying(slow))
         finally:
             is_over.set()
-            finish(client, [f"add:{slow}"])
+            finish(client, calls_on(slow, "add:{}"))
 
     repeat_until_true(trial)
 
@@ -670,6 +674,6 @@ def test_callers_who_give_up_do_not_end_the_group_that_has_left(client, proxy, t
             assert all(each == "missing" or each.isdigit() for each in finish(client, calls_on(staying, template)))
         return staying and all(len(proxy.attempts(key)) == 1 for key in staying)
 
-    # Python's CancelledError has no outcome.
-    reports_unknown = template == "add:{}" and request.node.callspec.params["start"] != "python"
+    # In Python and Swift, the error of a cancelled task has no outcome.
+    reports_unknown = template == "add:{}" and request.node.callspec.params["start"] == "go"
     repeat_until_true(trial)

@@ -274,6 +274,60 @@ paths:
         "503": {$ref: "#/components/responses/Unavailable"}
         "507": {$ref: "#/components/responses/DiskFull"}
 
+  /kv/multi:
+    post:
+      operationId: writeMany
+      tags: [keys]
+      summary: Send independent writes together
+      description: |
+        Each write has its own check of rights, version and outcome, and they run in any order. A status other than 200
+        means that none has begun. After a 200, a write without a line has an unknown outcome.
+      parameters:
+        - $ref: "#/components/parameters/Forward"
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              description: Up to 1 MiB.
+              required: [requests]
+              additionalProperties: false
+              properties:
+                requests:
+                  type: array
+                  maxItems: 256
+                  items:
+                    description: |
+                      An object with `method`, `path` and `idempotency_key`, and optionally `body`, `if_match` and
+                      `if_none_match`. It is a put or delete of `/kv/{key}`, or a `/kv/txn` without gets, `previous`,
+                      touches or range deletes. Anything else gets a line with status 400.
+            example:
+              requests:
+                - {method: PUT, path: /kv/YQ==, idempotency_key: job-7-a, body: {value: MQ==}}
+                - {method: DELETE, path: /kv/Yg==, idempotency_key: job-7-b}
+      responses:
+        "200":
+          description: |
+            A JSON line for each write, as soon as it has finished. It has the write's `position`, its `status` and
+            `body`, and `retry_after` in seconds if a retry may succeed soon.
+          content:
+            application/x-ndjson:
+              example: |
+                {"position":0,"status":200,"body":{"success":true,"message":"key stored successfully","version":3}}
+                {"position":1,"status":200,"body":{"success":true,"message":"key deleted successfully","version":4}}
+        "307": {$ref: "#/components/responses/NotLeader"}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "408": {$ref: "#/components/responses/BodyTooSlow"}
+        "413": {$ref: "#/components/responses/TooLarge"}
+        "415": {$ref: "#/components/responses/UnsupportedMediaType"}
+        "417": {$ref: "#/components/responses/ExpectationFailed"}
+        "429": {$ref: "#/components/responses/Overloaded"}
+        "431": {$ref: "#/components/responses/HeadTooLarge"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+
   /kv/batch:
     post:
       operationId: putBatch

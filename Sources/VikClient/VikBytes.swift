@@ -69,13 +69,11 @@ extension Data: VikBytesConvertible {
 extension VikBytesConvertible {
     /// Base64 that needs no escaping in a path or a query.
     package var urlSafeBase64: String {
-        let digits = vikBytes.data.base64EncodedData().compactMap { digit -> UInt8? in
-            switch Unicode.Scalar(digit) {
-            case "+": UInt8(ascii: "-")
-            case "/": UInt8(ascii: "_")
-            case "=": nil
-            default: digit
-            }
+        var digits = [UInt8](vikBytes.data.base64EncodedData())
+        while digits.last == UInt8(ascii: "=") { digits.removeLast() }
+        for index in digits.indices {
+            if digits[index] == UInt8(ascii: "+") { digits[index] = UInt8(ascii: "-") }
+            if digits[index] == UInt8(ascii: "/") { digits[index] = UInt8(ascii: "_") }
         }
         return String(decoding: digits, as: UTF8.self)
     }

@@ -116,7 +116,8 @@ final class CallGrouper: Sendable {
     // MARK: Lanes
 
     /// Waits for a lane, or for the response to a group.
-    func join(_ member: GroupMember, _ key: QueueKey, at now: Instant, _ pool: RouterPool) async -> GroupMember.Outcome {
+    func join(_ member: GroupMember, _ key: QueueKey, at now: Instant, _ pool: RouterPool) async -> GroupMember.Outcome
+    {
         let free: Lane? = state.withLock { state in
             let index: Int = state.queues.firstIndex { $0.key == key } ?? state.queues.count
             if index == state.queues.count { state.queues.append(Queue(key: key)) }
@@ -180,7 +181,9 @@ final class CallGrouper: Sendable {
                 if state.queues[index].lanes.isEmpty { state.queues.remove(at: index) }
                 return nil
             }
-            return (members, state.queues[index].key, state.takeLane(ofQueue: index, isGroup: members.count > 1, at: .now))
+            return (
+                members, state.queues[index].key, state.takeLane(ofQueue: index, isGroup: members.count > 1, at: .now)
+            )
         }
         guard let (members, key, lane) = next else { return }
         guard lane.isGroup else {

@@ -22,6 +22,13 @@ enum SampleRequests {
         [put, "POST /raw/f/a?increment=-5&ttl=9", "GET /raw/f/?consistency=stale", "DELETE /raw/f/a\nIf-Match: *"],
         [put, "GET /raw/f/a?wait=1\nIf-None-Match: \"1\"\nAuthorization: Basic YTpi", "HEAD /raw/f/a"],
         ["POST /kv/batch\n\n" + #"{"keys":["YQ==","Yg=="],"values":["","AA=="],"ttl":60}"#],
+        [
+            "POST /kv/multi\n\n"
+                + #"{"requests":[{"method":"PUT","path":"/kv/YQ==","idempotency_key":"a","if_none_match":"*","#
+                + #""body":{"value":"AA==","ttl":60}},{"method":"DELETE","path":"/kv/Yg","idempotency_key":"b"},"#
+                + #"{"method":"POST","path":"/kv/txn","idempotency_key":"c","#
+                + #""body":{"then":[{"op":"increment","key":"Yw=="}]}}]}"#
+        ],
         [put, "GET /kv/range?prefix=f/&separator=/&limit=5&keys_only=true", "GET /kv/range?order=desc&snapshot=true"],
         [
             put, "POST /kv/range\n\n" + #"{"start_key":"YQ==","end_key":"eg==","limit":3}"#,

@@ -129,6 +129,8 @@ package struct Coverage: Sendable {
         case httpBreaks = "HTTP connections broken at some byte"
         case httpStalls = "HTTP clients that stopped reading"
         case httpReplays = "replayed responses compared with their originals"
+        case groupedWrites = "writes that travelled with others"
+        case groupsInParts = "groups whose lines were sent in parts"
         case keysSuperseded = "writes whose slot another had taken"
         case lateAttempts = "late attempts that found their slot taken"
         case httpCollisions = "idempotency keys reused with the same checksum"

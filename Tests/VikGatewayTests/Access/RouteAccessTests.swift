@@ -38,6 +38,8 @@ import VikTestSupport
             case (.delete, "/history"): Sample(need: .admin, target: "/history?through=0")
             case (_, "/v3/kv/compaction"): Sample(need: .admin, body: "{}")
             case (.post, "/kv/batch"): Sample(need: .write, body: #"{"keys":["\#(key)"],"values":[""]}"#)
+            // Its elements have statuses of their own.
+            case (.post, "/kv/multi"): Sample(need: .token, body: #"{"requests":[]}"#)
             case (.post, "/kv/txn"):
                 Sample(
                     need: .readAndWrite,

@@ -43,6 +43,9 @@ final class EmbeddedGateway {
     /// Open connections, and requests that the node is told to drop.
     var connectionsAndAbandonedRequests: Int { loop.usage.connections }
 
+    /// What counts against the limits on bodies and responses.
+    var heldBytes: Int { loop.usage.bytes }
+
     func advance(by time: TimeAmount) { eventLoop.advanceTime(by: time) }
 
     fileprivate func runPendingWork() { eventLoop.run() }

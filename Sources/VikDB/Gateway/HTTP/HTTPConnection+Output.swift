@@ -89,7 +89,9 @@ extension HTTPConnection {
     }
 
     func take(_ step: RequestStep) throws(HTTPFailure) {
-        if case .respond(let response, let withoutValues) = step { return answer(response, withoutValues: withoutValues) }
+        if case .respond(let response, let withoutValues) = step {
+            return answer(response, withoutValues: withoutValues)
+        }
         guard let slot else { return }
         guard reserve(heldBytes(during: step)) else { throw .tooManyBodies }
         if case .serveEach(let requests) = step { current.group?.start(requests, slot: slot) }

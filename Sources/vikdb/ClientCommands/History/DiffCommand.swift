@@ -78,7 +78,7 @@ struct DiffCommand: RemoteCommand {
 
     /// The line with its control characters escaped, in colour on a terminal.
     private static func text(of line: UnifiedDiff.Line) -> String {
-        let text = line.mark + KeyEncoding.text.text(of: Data(line.text.utf8))
+        let text = line.mark + KeyEncoding.text.text(of: line.text.utf8.span.withUnsafeBytes { Data($0) })
         switch line.mark {
         case "-": return Terminal.red(text)
         case "+": return Terminal.green(text)

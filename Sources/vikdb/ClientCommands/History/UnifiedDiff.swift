@@ -1,3 +1,5 @@
+import VikWire
+
 /// Compares two texts line by line, in the format of `diff -u`.
 enum UnifiedDiff {
     struct Line {
@@ -93,15 +95,21 @@ enum UnifiedDiff {
 
     /// The lines with their newlines. They are bytes, because strings are equal if they only look the same.
     private static func split(_ text: String) -> [[UInt8]] {
-        var lines = text.utf8.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false).map(Array.init)
-        let unfinished = lines.removeLast()
-        for position in lines.indices { lines[position].append(UInt8(ascii: "\n")) }
-        if !unfinished.isEmpty { lines.append(unfinished) }
+        let bytes: Span<UInt8> = text.utf8.span
+        var lines: [[UInt8]] = []
+        var start: Int = 0
+        while start < bytes.count {
+            let end: Int = (bytes.firstOffset(of: UInt8(ascii: "\n"), from: start) ?? bytes.count - 1) + 1
+            lines.append(bytes.extracting(start..<end).withUnsafeBufferPointer(Array.init))
+            start = end
+        }
         return lines
     }
 
     /// Every line of both texts, once if they share it.
     private static func edits(from old: [[UInt8]], to new: [[UInt8]]) -> [Edit] {
+        // Most values have one line, and the comparison would hash it several times.
+        if old.count == 1, new.count == 1, old != new { return [("-", old[0]), ("+", new[0])] }
         let comparison = LineComparison(from: old, to: new)
         var edits: [Edit] = []
         var left = 0

@@ -115,7 +115,10 @@ package struct AllCommands: ParsableCommand {
         try requireSeparatorBeforeProgram(in: arguments)
         try requireHelpAlone(in: arguments)
         do {
-            return try parseAsRoot(expandingShortHelp(in: arguments))
+            let words: [String] = expandingShortHelp(in: arguments)
+            let named = configuration.subcommands.first { $0.configuration.commandName == words.first }
+            guard let named, !words.contains(where: isParserFlag) else { return try parseAsRoot(words) }
+            return try parse(words, only: named)
         } catch {
             if exitCode(for: error).isSuccess { end(after: error) }
             try settings?.requireKnownFlags()
@@ -133,9 +136,18 @@ package struct AllCommands: ParsableCommand {
         }
     }
 
+    private static func parse<Command: ParsableCommand>(_ words: [String], only: Command.Type) throws
+        -> any ParsableCommand
+    {
+        try OneCommand<Command>.parseAsRoot(words)
+    }
+
     /// Without `--`, the program's own `-h` would print the help and succeed, although nothing has run.
     private static func requireSeparatorBeforeProgram(in arguments: [String]) throws(Misuse) {
-        guard ClientCommands.runsProgram(arguments), let command = command(for: arguments) else { return }
+        let wordCount: Int = arguments.dropFirst().prefix { $0 != "--" }.count
+        guard wordCount > 1, ClientCommands.runsProgram(arguments), let command = command(for: arguments) else {
+            return
+        }
         let (flags, operands) = split(arguments.dropFirst(), of: command)
         let hasKeyFlag: Bool = flags.contains { $0.name == "key" }
         guard let program = operands.dropFirst(hasKeyFlag ? 0 : 1).first else { return }
@@ -165,9 +177,6 @@ package struct AllCommands: ParsableCommand {
 
     /// A value such as `-h` would print the help and succeed, although nothing was written.
     private static func requireHelpAlone(in arguments: [String]) throws(Misuse) {
-        func isParserFlag(_ word: String) -> Bool {
-            word.hasPrefix("-") && parserFlags.contains(String(word.drop { $0 == "-" }.prefix { $0 != "=" }))
-        }
         guard !areForNode(arguments), let flag = arguments.prefix(while: { $0 != "--" }).first(where: isParserFlag),
             let command = command(for: arguments)
         else { return }
@@ -202,8 +211,22 @@ package struct AllCommands: ParsableCommand {
         return nil
     }
 
+    private static func isParserFlag(_ word: String) -> Bool {
+        word.hasPrefix("-") && parserFlags.contains(String(word.drop { $0 == "-" }.prefix { $0 != "=" }))
+    }
+
     /// Flags that the parser adds to every command without listing them.
     static let parserFlags = ["h", "help", "generate-completion-script", "experimental-dump-help"]
+}
+
+/// The root with only the command that was named. With its default command, the parser would also examine all flags of
+/// the node, which takes a tenth of a get's time.
+private struct OneCommand<Command: ParsableCommand>: ParsableCommand {
+    static var configuration: CommandConfiguration {
+        CommandConfiguration(
+            commandName: AllCommands.configuration.commandName, subcommands: [Command.self],
+            helpNames: AllCommands.configuration.helpNames)
+    }
 }
 
 /// Adjusts the parser's help texts where the parser has no setting for it.

@@ -22,6 +22,8 @@ struct HTTPProfile: Sendable {
     var fullDiskChance = 0
     /// Whether the bulk writer sets TTLs again while its first keys are overdue.
     var outrunsExpiry = false
+    /// Whether some writes travel in groups.
+    var groupsWrites = false
     /// Whether the clients are those of ``TokenWorkload``.
     var usesTokens = false
     /// Whether the first node announces a root token when the cluster is founded.
@@ -99,6 +101,7 @@ extension SimulationProfile {
             http.watchers = 6
             http.maxValueBytes = 2_000
         }
+        http.groupsWrites = seed % 3 == 2
         if seed % 5 == 0 {
             http.usesTokens = true
             http.hasRootToken = seed % 10 == 0

@@ -25,6 +25,7 @@ final class HTTPWorkload {
     private var idle: [Int: SimulatedConnection] = [:]
     private var callCount = 0
     private var changeCache: [LogIndex: [Change]] = [:]
+    private(set) lazy var grouper = WriteGrouper(self)
     private(set) lazy var timeliness = TimelinessCheck(self)
 
     init(_ profile: HTTPProfile, in simulation: Simulation) {

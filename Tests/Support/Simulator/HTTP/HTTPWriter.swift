@@ -17,6 +17,8 @@ final class HTTPWriter {
         /// Whether any attempt ended with something other than `not_applied`.
         var mayHaveApplied = false
         var hasLateAttempt = false
+        /// Such a write runs beside its client's sequence, and each attempt may travel in a group.
+        var isInBurst = false
 
         init(_ request: HTTPCall, tag: String?) {
             self.request = request
@@ -48,6 +50,7 @@ final class HTTPWriter {
 
     func next() {
         workload.after(0...120_000) { [self] in
+            if workload.profile.groupsWrites, workload.chance(25) { sendBurst() }
             let tag = "c\(number)n\(writes.count)"
             let write = makeWrite(tag)
             writes.append(write)
@@ -59,6 +62,42 @@ final class HTTPWriter {
             attempt(write, since: simulation.now)
             if write.isIdempotent, workload.chance(15) { sendLate(write) }
         }
+    }
+
+    private func sendBurst() {
+        for _ in 0..<workload.draw(1...workload.pick(4, 24)) {
+            let tag = "c\(number)n\(writes.count)"
+            let write = makeSmallWrite(tag)
+            let slot = ModelSlot(simulation.random.next(), number: 1, tail: simulation.random.next())
+            write.request = write.request.withKey(workload.pick(tag, slot.text))
+            write.isIdempotent = true
+            write.isInBurst = true
+            writes.append(write)
+            attempt(write, since: simulation.now)
+        }
+    }
+
+    private func makeSmallWrite(_ tag: String) -> Write {
+        let key = anyKey().base64
+        let path = "/kv/" + key.replacing("/", with: "_")
+        let value = (tag + ".").base64
+        guard !workload.chance(15) else { return Write(HTTPCall("DELETE", path), tag: nil) }
+        guard !workload.chance(20) else {
+            let body = #"{"then":[{"op":"put","key":"\#(key)","value":"\#(value)","ttl":2}]}"#
+            return Write(HTTPCall("POST", "/kv/txn", body), tag: tag)
+        }
+        var call = HTTPCall("PUT", path, #"{"value":"\#(value)"}"#)
+        if workload.chance(30) { call.headers = [workload.pick("If-Match: *", "If-None-Match: *")] }
+        return Write(call, tag: tag)
+    }
+
+    private func send(_ write: Write, _ done: @escaping (SimulatedResponse?) -> Void) {
+        if write.isInBurst, workload.chance(85) { return workload.grouper.send(write.request, done) }
+        workload.call(write.request, at: workload.anyNode(), done)
+    }
+
+    private func next(after write: Write) {
+        if !write.isInBurst { next() }
     }
 
     /// Now and then this process becomes a clone of another, with the same slot and number.
@@ -116,18 +155,18 @@ final class HTTPWriter {
 
     private func attempt(_ write: Write, since: UInt64) {
         let floor = workload.acknowledged
-        workload.call(write.request, at: workload.anyNode()) { [self] response in
+        send(write) { [self] response in
             let isDecided = response?.status == 200 || response?.status == 412
             if response?.string("outcome") != "not_applied" { write.mayHaveApplied = true }
             let isSuperseded = response?.string("code") == "idempotency_key_superseded"
             if isSuperseded { slot = nil }
             let mayRetry = write.isIdempotent && !isSuperseded && simulation.now < since + Self.retryTime
             guard isDecided, let response else {
-                guard mayRetry, write.mayHaveApplied else { return next() }
+                guard mayRetry, write.mayHaveApplied else { return next(after: write) }
                 return workload.after(1_000...100_000) { [self] in attempt(write, since: since) }
             }
             if response.status == 200 { check(response, to: write, floor: floor) }
-            guard mayRetry, workload.chance(50) else { return next() }
+            guard mayRetry, workload.chance(50) else { return next(after: write) }
             workload.after(0...300_000) { [self] in replay(write, original: response) }
         }
     }
@@ -152,8 +191,8 @@ final class HTTPWriter {
     }
 
     private func replay(_ write: Write, original: SimulatedResponse) {
-        workload.call(write.request, at: workload.anyNode()) { [self] response in
-            defer { next() }
+        send(write) { [self] response in
+            defer { next(after: write) }
             guard let response, response.status == 200 || response.status == 412 || response.status == 422 else {
                 return
             }

@@ -117,12 +117,23 @@ final class TokenWorkload {
     private func write(_ key: String, _ token: String?) {
         let value = "\(writers.count)"
         writers[value] = token
+        if workload.profile.groupsWrites, workload.chance(60) { return write(key, value, inGroupWith: token) }
         let lease = workload.chance(15) ? leases.last.map { "?lease=\($0)" } : nil
         var call = HTTPCall("PUT", "/raw/" + key + (lease ?? ""), value).withToken(token)
         if workload.chance(30) { call = call.withKey(value) }
         let floor = workload.acknowledged
         workload.call(call, at: workload.anyNode()) { [self] response in
             if lease == nil { checkDenial(response, to: call, since: floor) { $0.allows(token, toWrite: true, key) } }
+            request()
+        }
+    }
+
+    private func write(_ key: String, _ value: String, inGroupWith token: String?) {
+        let path = "/kv/" + key.base64.replacing("/", with: "_")
+        let call = HTTPCall("PUT", path, #"{"value":"\#(value.base64)"}"#).withToken(token).withKey(value)
+        let floor = workload.acknowledged
+        workload.grouper.send(call) { [self] response in
+            checkDenial(response, to: call, since: floor) { $0.allows(token, toWrite: true, key) }
             request()
         }
     }

@@ -7,7 +7,8 @@ struct MultiHandler: RequestHandler {
 
     func serve(_ body: ByteBuffer, _ context: RequestContext) throws(HTTPFailure) -> RequestStep {
         guard !context.isIdempotent else {
-            throw .malformed(#"header "Idempotency-Key" has no effect here, expected "idempotency_key" in each request"#)
+            throw .malformed(
+                #"header "Idempotency-Key" has no effect here, expected "idempotency_key" in each request"#)
         }
         let expected = #"{"requests": [{"method": …, "path": …, "idempotency_key": …, "body": …}, …]}"#
         let bytes: Span<UInt8> = body.readableBytesUInt8Span

@@ -1,14 +1,15 @@
 package vikdb
 
 import (
-	"bufio"
 	"bytes"
 	"context"
 	"encoding/base64"
 	"encoding/json"
 	"errors"
+	"io"
 	"net/http"
 	"strconv"
+	"sync"
 	"time"
 )
 
@@ -47,6 +48,8 @@ type group struct {
 	grouper *grouper
 	key     queueKey
 	route   *route
+	// Counts the members whose callers have not woken yet.
+	asleep sync.WaitGroup
 
 	// The grouper's mutex guards the rest.
 	members []*member
@@ -98,6 +101,7 @@ func (g *group) add(k *call, now time.Time) *member {
 	g.members = append(g.members, m)
 	g.bytes += len(k.target) + len(k.encodedBody) + 6*len(k.idempotencyKey) + 128
 	g.remaining++
+	g.asleep.Add(1)
 	return m
 }
 
@@ -125,6 +129,7 @@ func (m *member) leave() (a *attempt, wasSent, hasLeft bool) {
 func (g *group) send(l *lane) {
 	if l != nil {
 		defer g.grouper.release(l)
+		defer g.asleep.Wait()
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
@@ -251,7 +256,8 @@ func appendGet(body []byte, k *call) []byte {
 
 func deliverGets(g *group, r *reply) error {
 	if len(r.Results) != len(g.members) {
-		return errNoResult
+		g.grouper.noteRejection(g.key.kind)
+		return nil
 	}
 	for position, result := range r.Results {
 		switch {
@@ -284,31 +290,38 @@ func appendWrite(body []byte, k *call) []byte {
 	return append(body, '}')
 }
 
+// resultLine is a line of the response to a group of writes.
+type resultLine struct {
+	Position   int    `json:"position"`
+	Status     int    `json:"status"`
+	RetryAfter int    `json:"retry_after"`
+	Body       *reply `json:"body"`
+}
+
 func deliverWrites(g *group, r *reply) error {
 	defer r.stream.Close()
-	lines := bufio.NewScanner(r.stream)
-	count := 0
-	for ; lines.Scan(); count++ {
-		line := struct {
-			Position   int    `json:"position"`
-			Status     int    `json:"status"`
-			RetryAfter int    `json:"retry_after"`
-			Body       *reply `json:"body"`
-		}{Position: -1}
-		err := json.Unmarshal(lines.Bytes(), &line)
-		if err != nil || line.Position < 0 || line.Position >= len(g.members) || line.Body == nil {
-			break
+	lines := json.NewDecoder(io.LimitReader(r.stream, int64(maxResponseBytes)))
+	var line resultLine
+	for count := 0; ; count++ {
+		line = resultLine{Position: -1}
+		switch err := lines.Decode(&line); {
+		case count == len(g.members):
+			return nil
+		case errors.Is(err, io.EOF):
+			return errNoResult
+		case err != nil && !isMalformedJSON(err):
+			return err
+		case err != nil, line.Position < 0, line.Position >= len(g.members), line.Body == nil:
+			g.grouper.noteRejection(g.key.kind)
+			return nil
 		}
 		if line.Body.status = line.Status; line.RetryAfter > 0 {
 			line.Body.header = http.Header{"Retry-After": {strconv.Itoa(line.RetryAfter)}}
 		}
 		g.finish(line.Position, line.Body)
 	}
-	if count >= len(g.members) {
-		return nil
-	}
-	if err := lines.Err(); err != nil {
-		return err
-	}
-	return errNoResult
+}
+
+func isMalformedJSON(err error) bool {
+	return errors.As(err, new(*json.SyntaxError)) || errors.As(err, new(*json.UnmarshalTypeError))
 }

@@ -243,6 +243,7 @@ func (k *call) join(ctx context.Context, token string, began time.Time) outcome 
 	if lane != nil {
 		return outcome{lane: lane}
 	}
+	defer m.group.asleep.Done()
 	var timeout <-chan time.Time
 	if m.needsTimer {
 		timer := time.NewTimer(k.deadline.Sub(began))

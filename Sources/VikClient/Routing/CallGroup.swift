@@ -141,7 +141,11 @@ struct CallGroup: Sendable {
             {
                 guard let line = try? ResultLine(parsing: text), sent.indices.contains(line.position),
                     let body = text.slice(line.body)
-                else { throw ConnectionError("\(key.target) sent a response that is not VikDB's") }
+                else {
+                    // The retries go alone, and so can say what is wrong.
+                    pool.grouper.noteRejection(ofWrites: true)
+                    throw ConnectionError("\(key.target) sent a response that is not VikDB's")
+                }
                 let headers: HTTPHeaders = line.retryAfter.map { ["Retry-After": "\($0)"] } ?? [:]
                 var response = APIResponse(status: line.status, headers: headers, body: body)
                 response.token = token

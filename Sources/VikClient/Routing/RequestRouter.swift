@@ -233,7 +233,10 @@ struct RequestRouter: Sendable {
             needsTimer: call.deadline - start < call.silence * 2)
         let key = CallGrouper.QueueKey(call.request, target: target, route: route, silence: call.silence)
         var lane: CallGrouper.Lane?
-        let outcome: GroupMember.Outcome = await pool.grouper.join(member, key, at: start, pool)
+        // A rejection or denial may have come since the call began.
+        let mayJoin: Bool = pool.grouper.accepts(call.request)
+        let outcome: GroupMember.Outcome =
+            mayJoin ? await pool.grouper.join(member, key, at: start, pool) : .alone(nil, wasSent: false)
         if outcome.mayHaveArrived {
             let transmission = try call.transmission(forwarded: route.forwards, at: start)
             try call.noteLoss(of: transmission, after: .now - start, "\(target) has sent no result")

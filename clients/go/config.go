@@ -34,6 +34,7 @@ type Config struct {
 	TLS *tls.Config
 	// WrapTransport is called once, to add tracing or metrics. Its result sees every attempt, with the values of the
 	// caller's context. It must pass each request on once, with its context, because the client does the retrying.
+	// Calls then never share a request, which is slower if many are made at once.
 	WrapTransport func(http.RoundTripper) http.RoundTripper
 	// Logger gets warnings about outages that background work waits out. The default is log.Default().
 	Logger *log.Logger

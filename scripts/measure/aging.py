@@ -2,7 +2,7 @@
 """Ages three nodes and an archiver under a mixed load, then restarts all nodes, undoes a delete and restores.
 
     make build
-    scripts/python-client-test.sh --version        # installs h11
+    scripts/python-client-test.sh --version        # installs httptools
     .build-python-client/bin/python scripts/measure/aging.py ./vikdb
 
 Small limits make every cache, log and history wrap many times, and leadership moves every minute. The script fails at a

@@ -2222,6 +2222,14 @@ paths:
                   mode: {$ref: "#/components/schemas/TokenMode"}
                   name: {type: [string, "null"]}
                   allow: {$ref: "#/components/schemas/Rights"}
+                  expires_in: {type: integer, minimum: 0, description: "Seconds left, if the access token expires."}
+                  node_credentials:
+                    type: object
+                    description: For an admin, the fingerprints of what this node has loaded.
+                    required: [cluster_secrets, root_token]
+                    properties:
+                      cluster_secrets: {type: array, items: {type: string}}
+                      root_token: {type: [string, "null"]}
               example: {success: true, mode: enforce, name: app, allow: ["read:config/", "write:jobs/"]}
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthorized"}
@@ -2312,7 +2320,8 @@ paths:
       summary: Create an access token
       description: |
         Admin request. Returns 409 if the cluster has 20,000 access tokens, or if the name exists, unless that token has
-        the given `secret` and the same rights.
+        the given `secret` and the same rights, or has expired. With `ttl` it expires, which needs cluster level 14. An
+        admin token may expire only if another one does not.
       requestBody:
         required: true
         content:
@@ -2330,6 +2339,7 @@ paths:
                     32 to 128 random printable characters, which may follow `NAME.`. Words, runs and repetitions
                     return 400. Without it, the node generates one.
                   minLength: 32
+                ttl: {$ref: "#/components/schemas/TimeToLive"}
             example: {name: app, allow: ["read:config/", "write:jobs/"]}
       responses:
         "200": {$ref: "#/components/responses/NewSecret"}
@@ -3073,6 +3083,7 @@ components:
         allow: {$ref: "#/components/schemas/Rights"}
         created: {$ref: "#/components/schemas/Version"}
         rotating: {type: boolean, description: Whether the access token has two secrets.}
+        expires_in: {type: integer, minimum: 0, description: "Seconds left, if it expires; 0 once it has."}
         last_used:
           type: array
           description: For each secret, the old one first, the Unix time of its last known use.

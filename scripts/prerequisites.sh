@@ -23,7 +23,7 @@ fi
 declare -rA test_programs=(
     [curl]=curl [git]=git [ip]=iproute2 [jq]=jq [nft]=nftables [nginx]=nginx-light [node]=nodejs [openssl]=openssl
     [pkill]=procps [prometheus]=prometheus [python3]=python3 [rclone]=rclone [script]=bsdutils
-    [filefrag]=e2fsprogs [mkfs.xfs]=xfsprogs [go]=golang-go [javac]=default-jdk-headless
+    [filefrag]=e2fsprogs [mkfs.xfs]=xfsprogs [go]=golang-go [javac]=default-jdk-headless [sshd]=openssh-server
 )
 
 has_program() { PATH=$PATH:/usr/sbin:/sbin command -v "$1" >/dev/null; }

@@ -21,6 +21,8 @@ extension VikClient {
         public let rights: [String]
         /// Whether it has two secrets. Known only to ``tokens()``.
         public let isRotating: Bool
+        /// Nil if it never expires, and zero once it has.
+        public let expiresIn: Duration?
     }
 
     /// The result of ``tokenUsage()``. Nodes remember uses only while they run.
@@ -66,13 +68,29 @@ extension VikClient {
 
     /// - Returns: the token, as `NAME.SECRET`. The cluster cannot show it again.
     public func createToken(_ name: String, allowing rights: [String]) async throws -> String {
-        let request = APIRequest(.post, "/auth/tokens", json: TokenBody(name: name, allow: rights))
+        try await createToken(name, allowing: rights, expiresAfter: nil)
+    }
+
+    /// - Parameter ttl: From one second to ten years. Its name can then be used again, and its leases run out.
+    /// - Returns: the token, as `NAME.SECRET`. The cluster cannot show it again.
+    public func createToken(_ name: String, allowing rights: [String], expiresAfter ttl: Duration?) async throws
+        -> String
+    {
+        let request = APIRequest(.post, "/auth/tokens", json: TokenBody(name: name, allow: rights, ttl: ttl?.inSeconds))
         return try await send(request, for: SecretBody.self).token
     }
 
     /// Creates a token with a random secret of your own, of 32 to 128 characters. Repeating the call succeeds.
     public func createToken(_ name: String, allowing rights: [String], secret: String) async throws {
-        var request = APIRequest(.post, "/auth/tokens", json: TokenBody(name: name, allow: rights, secret: secret))
+        try await createToken(name, allowing: rights, secret: secret, expiresAfter: nil)
+    }
+
+    /// The same for a token that expires. A repeated call does not extend its time.
+    public func createToken(_ name: String, allowing rights: [String], secret: String, expiresAfter ttl: Duration?)
+        async throws
+    {
+        let body = TokenBody(name: name, allow: rights, secret: secret, ttl: ttl?.inSeconds)
+        var request = APIRequest(.post, "/auth/tokens", json: body)
         request.mayRepeat = true
         try await send(request)
     }
@@ -158,10 +176,20 @@ private struct TokenBody: Codable {
     var name: String?
     var allow: [String]
     var secret: String?
+    var ttl: Double?
+    var expiresIn: UInt64?
     var rotating: Bool?
     var lastUsed: [Double?]?
 
-    var info: VikClient.TokenInfo? { name.map { .init(name: $0, rights: allow, isRotating: rotating ?? false) } }
+    var info: VikClient.TokenInfo? {
+        name.map {
+            .init(name: $0, rights: allow, isRotating: rotating ?? false, expiresIn: expiresIn.map { .seconds($0) })
+        }
+    }
+}
+
+extension Duration {
+    fileprivate var inSeconds: Double { self / .seconds(1) }
 }
 
 private struct ModeBody: Codable {

@@ -37,6 +37,7 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
     let auditLog: AuditLog?
     let authenticator: Authenticator
     let accessLog: AccessLog
+    private let peerCredentials: Rotating<PeerCredentials>?
 
     /// Deadlines are in ticks, so that one sweep over the connections replaces a timer for each request.
     private(set) var now = GatewayInstant.start + .tick
@@ -71,8 +72,10 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
 
     package init(
         eventLoop: any EventLoop, service: any KeyValueService, options: GatewayOptions, redirect: LeaderRedirect,
-        budget: ConnectionBudget, auditLog: AuditLog?, rootToken: Rotating<Token?>? = nil, logger: Logger
+        budget: ConnectionBudget, auditLog: AuditLog?, rootToken: Rotating<Token?>? = nil,
+        peerCredentials: Rotating<PeerCredentials>? = nil, logger: Logger
     ) {
+        self.peerCredentials = peerCredentials
         self.eventLoop = eventLoop
         self.service = service
         self.options = options
@@ -89,11 +92,13 @@ package final class GatewayLoop: RequestHost, @unchecked Sendable {
         answers = ResponseMemory(limit: options.maxUnsentBytes)
         pages = PageQueue(limit: options.maxPages)
         sharedReads = SharedReads(eventLoop: eventLoop, service: service, maxFolders: options.maxPages)
-        feed = ChangeFeed(eventLoop: eventLoop, service: service, budget: budget.watchers, options)
+        feed = ChangeFeed(
+            eventLoop: eventLoop, service: service, authenticator: authenticator, budget: budget.watchers, options)
         turns = TurnScheduler(eventLoop: eventLoop, service: service)
     }
 
     var browserRules: BrowserRules { options.browserRules }
+    var clusterSecrets: [ClusterSecret] { peerCredentials?.current.secrets ?? [] }
 
     /// Whether this serves `-admin-addr`.
     var isAdmin: Bool { options.adminAccess == .everyone }

@@ -30,12 +30,14 @@ package final class GatewayServer: Sendable {
     private let isSecure: Bool
     private let auditLog: AuditLog?
     private let rootToken: Rotating<Token?>?
+    private let peerCredentials: Rotating<PeerCredentials>?
     private let logger: Logger
     private let table: LoopTable
 
     private init(
         listener: Listener, boundAddress: SocketAddress?, group: any EventLoopGroup, options: GatewayOptions,
-        budget: ConnectionBudget, isSecure: Bool, auditLog: AuditLog?, rootToken: Rotating<Token?>?, logger: Logger,
+        budget: ConnectionBudget, isSecure: Bool, auditLog: AuditLog?, rootToken: Rotating<Token?>?,
+        peerCredentials: Rotating<PeerCredentials>?, logger: Logger,
         table: LoopTable
     ) {
         self.listener = listener
@@ -46,6 +48,7 @@ package final class GatewayServer: Sendable {
         self.isSecure = isSecure
         self.auditLog = auditLog
         self.rootToken = rootToken
+        self.peerCredentials = peerCredentials
         self.logger = logger
         self.table = table
     }
@@ -61,6 +64,7 @@ package final class GatewayServer: Sendable {
     package static func bind(
         host: String?, port: Int, options: GatewayOptions, budget: ConnectionBudget,
         credentials: Rotating<APICredentials>? = nil, auditLog: AuditLog? = nil, rootToken: Rotating<Token?>? = nil,
+        peerCredentials: Rotating<PeerCredentials>? = nil,
         group: any EventLoopGroup,
         logger: Logger
     ) async throws(GatewayError) -> GatewayServer {
@@ -74,7 +78,8 @@ package final class GatewayServer: Sendable {
             let channel = try await listener.start().get()
             return GatewayServer(
                 listener: listener, boundAddress: channel.localAddress, group: group, options: options,
-                budget: budget, isSecure: credentials != nil, auditLog: auditLog, rootToken: rootToken, logger: logger,
+                budget: budget, isSecure: credentials != nil, auditLog: auditLog, rootToken: rootToken,
+                peerCredentials: peerCredentials, logger: logger,
                 table: table)
         } catch let error as SocketAddressError.UnknownHost {
             throw GatewayError(description: "its name cannot be looked up: \(error.errorDescription)")
@@ -132,7 +137,8 @@ package final class GatewayServer: Sendable {
             loops[ObjectIdentifier(eventLoop)] = GatewayLoop(
                 eventLoop: eventLoop, service: service, options: options,
                 redirect: LeaderRedirect(ownAddress: address.map { APIAddress($0, isSecure: isSecure) }),
-                budget: budget, auditLog: auditLog, rootToken: rootToken, logger: logger)
+                budget: budget, auditLog: auditLog, rootToken: rootToken, peerCredentials: peerCredentials,
+                logger: logger)
         }
         let before = table.loops.withLock { table in
             defer { table = loops }

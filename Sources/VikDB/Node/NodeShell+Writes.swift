@@ -16,6 +16,17 @@ extension NodeShell {
 
     /// Rejects a write, releases it at once, or queues it for admission.
     func admitWrite(_ proposal: Proposal, _ caller: Caller<WriteOutcome>) {
+        // Every node on the way dates a new access token, and the leader does so last.
+        guard case .token(let command) = proposal.outline,
+            let dated = command.dated(history.wallClock?() ?? WallClock.now)
+        else { return admit(proposal, caller) }
+        var replacement = Proposal(dated)
+        replacement.stamp = proposal.stamp
+        replacement.mayBeForwarded = proposal.mayBeForwarded
+        admit(replacement, caller)
+    }
+
+    private func admit(_ proposal: Proposal, _ caller: Caller<WriteOutcome>) {
         let write = ClientWrite(proposal: proposal, caller: caller, cost: cost(of: proposal), tick: now)
         // A forwarded write needs no room in this node's log or engine.
         let isForwarded = phase == .running && !condition.cannotApply && leader(for: proposal) != nil

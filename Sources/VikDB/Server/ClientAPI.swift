@@ -72,7 +72,8 @@ package struct ClientAPI: Sendable {
                 try await GatewayServer.bind(
                     host: host, port: listen.port, options: options, budget: budget,
                     credentials: settings.apiCredentials,
-                    auditLog: auditLog, rootToken: settings.rootToken, group: group, logger: logger)
+                    auditLog: auditLog, rootToken: settings.rootToken,
+                    peerCredentials: settings.replication?.credentials, group: group, logger: logger)
             }.wait()
         } catch {
             throw .listen(address: "\(listen)", flag: AddressSource(name: flag), reason: errorText(of: error))

@@ -9,6 +9,7 @@ package protocol TokenDirectory: AnyObject, Sendable {
     var version: LogIndex { get }
     var policy: TokenPolicy { get }
     var count: Int { get }
+    var hasPermanentAdmin: Bool { get }
     var usage: TokenUsage { get }
 
     func token(named name: String) -> Token?

@@ -14,6 +14,12 @@ package struct Token: Equatable, Sendable {
     package var changedAt: LogIndex
     /// The last entry after which it may have gained a right. Below ``Level/safeDefaults`` that is ``changedAt``.
     package var grantedAt: LogIndex
+    /// Nil if it never expires. Only a node that checks a request compares it with a clock.
+    package var expiry: UnixTime?
+
+    /// Added to the number of secrets if the expiry follows.
+    private static let expiryFlag: UInt8 = 0x80
+    private static let countOffset: Int = 16
 
     package init(name: String, id: TokenID, rights: Rights, secret: SecretHashes) {
         self.name = name
@@ -26,6 +32,15 @@ package struct Token: Equatable, Sendable {
 
     package var isRotating: Bool { secrets.count > 1 }
 
+    package var isPermanentAdmin: Bool { rights.isAdmin && expiry == nil }
+
+    package func hasExpired(at time: @autoclosure () -> UnixTime) -> Bool { expiry.map { $0 <= time() } ?? false }
+
+    /// Whether these ``bytes`` have an expiry, which needs ``Level/slots``.
+    package static func expires(_ bytes: UnsafeRawBufferPointer) -> Bool {
+        bytes.count > countOffset && bytes[countOffset] & expiryFlag != 0
+    }
+
     package static func isValid(name: some Collection<UInt8>) -> Bool {
         1...maxNameBytes ~= name.count
             && name.allSatisfy { byte in
@@ -36,7 +51,9 @@ package struct Token: Equatable, Sendable {
     /// Without the name, which is the key of the record.
     package var bytes: [UInt8] {
         var buffer = ByteBuffer()
-        buffer.writeMultipleIntegers(id.rawValue, changedAt.rawValue, UInt8(secrets.count))
+        let flag: UInt8 = expiry == nil ? 0 : Self.expiryFlag
+        buffer.writeMultipleIntegers(id.rawValue, changedAt.rawValue, UInt8(secrets.count) | flag)
+        if let expiry { buffer.writeInteger(expiry.seconds) }
         for secret in secrets { secret.write(into: &buffer) }
         rights.write(into: &buffer)
         if grantedAt != changedAt { buffer.writeInteger(grantedAt.rawValue) }
@@ -47,8 +64,14 @@ package struct Token: Equatable, Sendable {
     package init?(name: String, _ bytes: some Collection<UInt8>) {
         var buffer = ByteBuffer(bytes: bytes)
         guard let id: TokenID = buffer.readInteger(), let changedAt: LogIndex = buffer.readInteger(),
-            let count: UInt8 = buffer.readInteger(),
-            id.isStored, id.createdAt <= changedAt, changedAt <= WireLimits.maxIndex, 1...2 ~= count,
+            let flaggedCount: UInt8 = buffer.readInteger()
+        else { return nil }
+        let count: UInt8 = flaggedCount & ~Self.expiryFlag
+        if count != flaggedCount {
+            guard let seconds: UInt64 = buffer.readInteger(), seconds <= UnixTime.latest.seconds else { return nil }
+            expiry = UnixTime(seconds: seconds)
+        }
+        guard id.isStored, id.createdAt <= changedAt, changedAt <= WireLimits.maxIndex, 1...2 ~= count,
             let secrets = try? (0..<count).map({ _ in try SecretHashes(from: &buffer) }),
             let rights = try? Rights(from: &buffer)
         else { return nil }

@@ -3,6 +3,8 @@ import NIOCore
 /// The payload of an entry of kind ``EntryKind/token``; the layout is in `proto-spec.md`.
 package enum TokenCommand: Equatable, Sendable {
     case create(name: String, SecretHashes, Rights)
+    /// Like `create`, but takes the name from a token that has expired by then, and may give the new one an expiry.
+    case createDated(name: String, SecretHashes, Rights, Dating)
     case update(name: String, Rights)
     case delete(name: String)
     /// Adds a second secret.
@@ -13,6 +15,29 @@ package enum TokenCommand: Equatable, Sendable {
     case cancelRotation(name: String)
     case setMode(TokenMode)
 
+    /// When a token is created, by the leader's clock, and for how long.
+    package struct Dating: Equatable, Sendable {
+        package var time: UnixTime
+        /// 0 for ever.
+        package let seconds: UInt32
+
+        package init(time: UnixTime = UnixTime(seconds: 0), seconds: UInt32) {
+            self.time = time
+            self.seconds = seconds
+        }
+
+        /// The time is rounded down, so a second is added to make the token last as long as was asked.
+        package var expiry: UnixTime? { seconds == 0 ? nil : min(time.adding(.seconds(Int64(seconds) + 1)), .latest) }
+
+        fileprivate init(from buffer: inout ByteBuffer) throws(WireError) {
+            guard let (time, seconds) = buffer.readMultipleIntegers(as: (UInt64, UInt32).self) else {
+                throw .truncated("token command")
+            }
+            guard time <= UnixTime.latest.seconds else { throw .invalid("a token is created after the year 9999") }
+            self.init(time: UnixTime(seconds: time), seconds: seconds)
+        }
+    }
+
     private enum Kind: UInt8 {
         case create = 1
         case update = 2
@@ -21,11 +46,13 @@ package enum TokenCommand: Equatable, Sendable {
         case finishRotation = 5
         case cancelRotation = 6
         case setMode = 7
+        case createDated = 8
     }
 
     private var kind: Kind {
         switch self {
         case .create: .create
+        case .createDated: .createDated
         case .update: .update
         case .delete: .delete
         case .beginRotation: .beginRotation
@@ -39,7 +66,7 @@ package enum TokenCommand: Equatable, Sendable {
     package var name: String? {
         switch self {
         case .create(let name, _, _), .update(let name, _), .delete(let name), .beginRotation(let name, _),
-            .finishRotation(let name), .cancelRotation(let name):
+            .finishRotation(let name), .cancelRotation(let name), .createDated(let name, _, _, _):
             name
         case .setMode: nil
         }
@@ -48,12 +75,19 @@ package enum TokenCommand: Equatable, Sendable {
     /// The rights that it gives a token.
     var rights: Rights? {
         switch self {
-        case .create(_, _, let rights), .update(_, let rights): rights
+        case .create(_, _, let rights), .createDated(_, _, let rights, _), .update(_, let rights): rights
         case .delete, .beginRotation, .finishRotation, .cancelRotation, .setMode: nil
         }
     }
 
-    var level: Level { rights?.level ?? .tokens }
+    var level: Level { kind == .createDated ? .slots : rights?.level ?? .tokens }
+
+    /// The same command at another time; nil if it has none.
+    package func dated(_ time: @autoclosure () -> UnixTime) -> TokenCommand? {
+        guard case .createDated(let name, let secret, let rights, var dating) = self else { return nil }
+        dating.time = min(time(), .latest)
+        return .createDated(name: name, secret, rights, dating)
+    }
 
     /// Whether a request that was allowed before the command may be forbidden after it.
     package var mayRevoke: Bool { kind != .create && kind != .beginRotation }
@@ -65,6 +99,10 @@ package enum TokenCommand: Equatable, Sendable {
         case .create(_, let secret, let rights):
             secret.write(into: &buffer)
             rights.write(into: &buffer)
+        case .createDated(_, let secret, let rights, let dating):
+            secret.write(into: &buffer)
+            rights.write(into: &buffer)
+            buffer.writeMultipleIntegers(dating.time.seconds, dating.seconds)
         case .update(_, let rights): rights.write(into: &buffer)
         case .beginRotation(_, let secret): secret.write(into: &buffer)
         case .setMode(let mode): buffer.writeInteger(mode.rawValue)
@@ -83,6 +121,9 @@ package enum TokenCommand: Equatable, Sendable {
         guard let kind: UInt8 = body.readInteger() else { throw .truncated("token command") }
         switch Kind(rawValue: kind) {
         case .create: self = .create(name: try name(), try SecretHashes(from: &body), try Rights(from: &body))
+        case .createDated:
+            self = .createDated(
+                name: try name(), try SecretHashes(from: &body), try Rights(from: &body), try Dating(from: &body))
         case .update: self = .update(name: try name(), try Rights(from: &body))
         case .delete: self = .delete(name: try name())
         case .beginRotation: self = .beginRotation(name: try name(), try SecretHashes(from: &body))
@@ -103,6 +144,8 @@ extension TokenCommand: CustomStringConvertible {
     package var description: String {
         switch self {
         case .create(let name, _, let rights): "create token \(name), which allows \(rights)"
+        case .createDated(let name, _, let rights, let dating):
+            "create token \(name), which allows \(rights)" + (dating.seconds == 0 ? "" : ", for \(dating.seconds) s")
         case .update(let name, let rights): "update token \(name) to allow \(rights)"
         case .delete(let name): "delete token \(name)"
         case .beginRotation(let name, _): "begin to rotate token \(name)"

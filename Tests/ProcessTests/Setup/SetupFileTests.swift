@@ -81,7 +81,7 @@ extension ProcessTests {
             #expect(run.exit == .code(0))
             #expect(run.output.contains("    ip saddr 192.0.2.1 tcp dport 8081 accept\n"))
             #expect(run.output.contains("    ip6 saddr 2001:db8::2 tcp dport 8081 accept\n"))
-            #expect(run.output.contains("    ssh 2001:db8::2 sudo vikdb setup install - < 'my prod/node2.bundle'\n"))
+            #expect(run.output.contains("    vikdb setup apply 'my prod'\n"))
             #expect(run.errors.contains("use an odd number"))
         }
 

@@ -16,7 +16,7 @@ extension ProcessTests {
         private func move(_ moves: [(name: String, host: String)], restarting names: [String]) throws {
             var steps = ""
             for move in moves { steps = try setup.succeed("vikdb setup move prod \(move.name) \(move.host)").output }
-            #expect(steps.contains("Restart \(names.joined(separator: ", ")), and run"), "\(steps)")
+            #expect(steps.contains("new bundles: \(names.joined(separator: ", ")). Run"), "\(steps)")
             for name in names { setup.kill(name) }
             for name in names { try setup.start(name) }
             try setup.finish()

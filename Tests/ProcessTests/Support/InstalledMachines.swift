@@ -56,17 +56,54 @@ final class InstalledMachines {
         return "\(namespace) \(environment) sh -c '\(mounts) && exec \"$@\"' sh"
     }
 
-    /// The words that run a command on a machine as the service's user. The build may be in a private directory, so
-    /// that user may read everything.
-    private func asService(_ number: Int) throws -> String {
-        try sudo(number) + " setpriv --reuid vikdb --regid vikdb --clear-groups "
-            + "--inh-caps +dac_read_search --ambient-caps +dac_read_search"
-    }
+    /// The words that run a command as the service's user. The build may be in a private directory, so that user may
+    /// read everything.
+    private static let serviceUser =
+        "setpriv --reuid vikdb --regid vikdb --clear-groups --inh-caps +dac_read_search --ambient-caps +dac_read_search"
 
     func start(_ number: Int) throws {
         nodes[number] = try shell.start(
-            "machine\(number)", "exec \(try asService(number)) vikdb -config /etc/vikdb/vikdb.conf")
+            "machine\(number)", "exec \(try sudo(number)) \(Self.serviceUser) vikdb -config /etc/vikdb/vikdb.conf")
     }
+
+    /// Runs sshd on a machine, and a service manager that starts and restarts the node when `systemctl` is asked to.
+    /// The operator's `bin/ssh` has a configuration that knows the machine, and logs in as root.
+    func boot(_ number: Int, hasPackage: Bool = true) throws {
+        let root = shell.path("machine\(number)")
+        let host = network.address(number)
+        try succeed(
+            """
+            mkdir -p bin machine\(number)/run/sshd
+            [ -e key ] || ssh-keygen -q -t ed25519 -N '' -f key
+            echo "\(host) $(cat key.pub)" >> known_hosts
+            printf 'User root\\nIdentityFile %s/key\\nUserKnownHostsFile %s/known_hosts\\n' "$PWD" "$PWD" > ssh_config
+            printf '#!/bin/sh\\nexec %s -F %s/ssh_config "$@"\\n' "$(command -v ssh)" "$PWD" > bin/ssh
+            chmod +x bin/ssh
+            grep -q sshd \(root)/etc/passwd || echo 'sshd:x:1:1::/:/bin/false' >> \(root)/etc/passwd
+            echo 'case $1 in *start) touch /run/start; esac' >> \(root)/bin/systemctl
+            \(hasPackage ? "ln -sf \"$(command -v vikdb)\" \(root)/bin" : "")
+            """)
+        TextFile.write(
+            """
+            /usr/sbin/sshd -f /dev/null -h \(shell.path("key")) -o AuthorizedKeysFile=\(shell.path("key.pub")) \\
+                -o StrictModes=no -o 'SetEnv PATH=\(root)/bin:/usr/bin:/bin'
+            while sleep 0.1; do
+                rm /run/start 2> /dev/null || continue
+                [ -z "$node" ] || { kill "$node"; wait "$node"; }
+                \(Self.serviceUser) vikdb -config /etc/vikdb/vikdb.conf &
+                node=$!
+            done
+            """, to: root + "/init")
+        // Everything on the machine ends with the first process of its namespace.
+        nodes[number] = try shell.start(
+            "machine\(number)",
+            "exec \(try sudo(number)) unshare --pid --fork --kill-child --mount-proc sh \(root)/init")
+        try poll(for: "sshd on machine \(number): \(nodes[number]?.errors ?? "")") {
+            try shell.run("bin/ssh \(host) true").exit == .code(0) ? () : nil
+        }
+    }
+
+    func shutDown(_ number: Int) { nodes.removeValue(forKey: number)?.kill() }
 
     func node(_ number: Int) -> ChildProcess? { nodes[number] }
 

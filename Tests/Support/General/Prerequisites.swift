@@ -6,6 +6,7 @@ import Testing
 package enum Prerequisite: String, Sendable {
     // Programs, by their file names. `scripts/prerequisites.sh` has the package of each.
     case curl, filefrag, git, go, ip, javac, jq, nft, nginx, node, openssl, pkill, prometheus, python3, rclone, script
+    case sshd
     case mkfsXFS = "mkfs.xfs"
     /// Namespaces for mounts and processes.
     case namespaces
@@ -23,6 +24,7 @@ package enum Prerequisite: String, Sendable {
         switch self {
         case .nginx: "nginx -e stderr -v"
         case .node: "node -e fetch"
+        case .sshd: "command -v ssh && test -x /usr/sbin/sshd"
         case .go: "go doc sync/atomic.Uint64"
         case .javac: "javac --release 17 -version"
         case .namespaces: "unshare --mount --pid --fork --mount-proc mount -t tmpfs none /tmp"

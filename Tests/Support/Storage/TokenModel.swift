@@ -9,11 +9,13 @@ package struct TokenModel: Equatable {
         package let id: TokenID
         var rights: [Right]
         var secrets: [SecretHashes]
+        var expiry: UnixTime?
 
         package init(_ token: Token) {
             id = token.id
             rights = token.rights.all
             secrets = token.secrets
+            expiry = token.expiry
         }
     }
 
@@ -30,6 +32,17 @@ package struct TokenModel: Equatable {
         case .create(_, let secret, let rights):
             guard secrets == nil else { return .exists }
             tokens[name] = Holder(Token(name: name, id: TokenID(createdAt: index), rights: rights, secret: secret))
+        case .createDated(_, let secret, let rights, let dating):
+            let now = dating.time.seconds
+            guard secrets == nil || tokens[name]?.expiry?.seconds ?? .max <= now else { return .exists }
+            let forgotten = tokens.filter {
+                $0.key != name && $0.value.expiry.map { $0.seconds + 86_400 <= now } == true
+            }
+            if let oldest = forgotten.min(by: { $0.value.id.rawValue < $1.value.id.rawValue }) {
+                tokens[oldest.key] = nil
+            }
+            tokens[name] = Holder(Token(name: name, id: TokenID(createdAt: index), rights: rights, secret: secret))
+            if dating.seconds > 0 { tokens[name]?.expiry = UnixTime(seconds: now + UInt64(dating.seconds) + 1) }
         case _ where secrets == nil: return .notFound
         case .update(_, let rights): tokens[name]?.rights = rights.all
         case .delete: tokens[name] = nil
@@ -66,11 +79,19 @@ package struct TokenModel: Equatable {
 
 extension TokenCommand {
     /// A command for one of three names.
-    package static func random(_ random: inout SplitMix64) -> TokenCommand {
+    ///
+    /// - Parameter mayExpire: whether the cluster's level allows tokens that expire.
+    package static func random(_ random: inout SplitMix64, mayExpire: Bool = false) -> TokenCommand {
         let name = ["a", "b", "c"].randomElement(using: &random)!
         let secret = TokenSecret(text: "\(random.next())".utf8).hashes
         let rights = Rights(
             [.read([]), .read([0, 255]), .write([97]), .metrics, .admin].filter { _ in .random(using: &random) })
+        if mayExpire, Int.random(in: 0..<3, using: &random) == 0 {
+            // A leader's clock may be wrong in either direction.
+            let time = UnixTime(seconds: [0, 100, 101, 86_500, 200_000].randomElement(using: &random)!)
+            let dating = Dating(time: time, seconds: [0, 99, 99].randomElement(using: &random)!)
+            return .createDated(name: name, secret, rights, dating)
+        }
         return [
             .create(name: name, secret, rights), .create(name: name, secret, rights), .update(name: name, rights),
             .delete(name: name), .beginRotation(name: name, secret), .finishRotation(name: name),

@@ -23,7 +23,7 @@ import VikWire
     @Test func aTokenCommandDecodesOnlyWhenWhole() throws {
         var random = Seeds.announced()
         for _ in 0..<100 {
-            let command = TokenCommand.random(&random)
+            let command = TokenCommand.random(&random, mayExpire: true)
             var payload = command.encoded()
             #expect(try TokenCommand(from: payload) == command)
             for length in 0..<payload.readableBytes {

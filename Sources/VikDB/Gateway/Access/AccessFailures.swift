@@ -11,6 +11,10 @@ extension HTTPFailure {
             failure.cause = .tokenMissing
             return failure
         }
+        guard requester.kind != .expired else {
+            return HTTPFailure(
+                .unauthorized, "token \"\(requester.name ?? "")\" has expired; ask an admin for a new one")
+        }
         return HTTPFailure(
             .unauthorized,
             requester.kind == .malformed

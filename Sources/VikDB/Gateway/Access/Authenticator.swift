@@ -10,6 +10,7 @@ final class Requester: Sendable {
         case malformed
         /// The name is unknown or the secret wrong. This node may only be behind.
         case invalid
+        case expired
         case valid
     }
 
@@ -48,10 +49,11 @@ final class Requester: Sendable {
 
 /// Finds the tokens of one event loop's requests. Bound to that loop.
 final class Authenticator {
-    /// Changes whenever a token, the mode or the root token does.
+    /// Changes whenever a token, the mode or the root token does, and when a token that is in use expires.
     struct Generation: Equatable {
         fileprivate let version: LogIndex
         fileprivate let rootReplacements: Int
+        fileprivate let expirations: Int
     }
 
     /// The caches are bounded, because a client can spell one token in many ways.
@@ -60,6 +62,9 @@ final class Authenticator {
     private let tokens: any TokenDirectory
     private let root: Rotating<Token?>?
     private var current: Generation?
+    /// The earliest among the tokens that were found valid in this generation. Only then is the clock read.
+    private var nextExpiry: UnixTime?
+    private var expirations: Int = 0
     private(set) var policy = TokenPolicy()
     /// Valid headers, so that most requests need no SHA-256. Routes that accept sessions have their own.
     private var cached: [String: Requester] = [:]
@@ -69,6 +74,8 @@ final class Authenticator {
         self.tokens = tokens
         self.root = root
     }
+
+    var rootToken: Token? { root?.current ?? nil }
 
     /// False until the cluster's first token entry.
     var isInUse: Bool { tokens.version > 0 }
@@ -81,8 +88,11 @@ final class Authenticator {
     /// Brings ``policy`` up to date. Identities from another generation may no longer hold.
     @discardableResult
     func refresh() -> Generation {
-        let generation = Generation(version: tokens.version, rootReplacements: root?.replacements ?? 0)
+        if let nextExpiry, nextExpiry <= WallClock.now { expirations += 1 }
+        let generation = Generation(
+            version: tokens.version, rootReplacements: root?.replacements ?? 0, expirations: expirations)
         if generation != current {
+            nextExpiry = nil
             current = generation
             policy = tokens.policy
             cached = [:]
@@ -113,13 +123,15 @@ final class Authenticator {
     func requester(of credentials: Credentials, acceptsSessions: Bool) -> Requester {
         let digest = credentials.secret.digest
         // The root token and a stored one may have the same name.
-        let candidates: [Token?] = [root?.current ?? nil, tokens.token(named: credentials.name)]
+        let candidates: [Token?] = [rootToken, tokens.token(named: credentials.name)]
         let named = candidates.compactMap(\.self).filter { $0.name == credentials.name }
         for token in named {
             let position = token.secrets.firstIndex { hashes in
                 hashes.secret == digest || (acceptsSessions && hashes.session == digest)
             }
             guard let position else { continue }
+            guard !token.hasExpired(at: WallClock.now) else { return Requester(.expired, name: token.name) }
+            if let expiry = token.expiry { nextExpiry = min(expiry, nextExpiry ?? expiry) }
             let usage = token.id == .root ? nil : tokens.usage.secret(token.secrets[position], of: token.id)
             return Requester(.valid, name: token.name, token: token, secretPosition: position, usage: usage)
         }

@@ -112,8 +112,30 @@ final class RequestAccess {
     /// - Parameter needsToken: whether the client would be rejected without its token.
     private func denialOfTokenChange(in step: RequestStep?, needsToken: Bool) -> HTTPFailure? {
         guard let command = step?.tokenCommand else { return nil }
+        if let denial = denialOfDependingOnExpiry(by: command) { return denial }
         if command == .setMode(.enforce) { return denialOfEnforcing() }
         return needsToken ? denialOfLockout(by: command) : nil
+    }
+
+    /// Keeps a token that expires from becoming the only way to manage the cluster. A permanent admin cannot take away
+    /// its own rights, so concurrent requests cannot either.
+    private func denialOfDependingOnExpiry(by command: TokenCommand) -> HTTPFailure? {
+        let tokens: any TokenDirectory = context.host.service.tokens
+        let target: Token? = command.name.flatMap(tokens.token(named:))
+        let isRequesterExpiring: Bool = requester.token?.expiry != nil
+        let isAtRisk: Bool =
+            switch command {
+            case .createDated(_, _, let rights, let dating):
+                rights.isAdmin && dating.seconds > 0 && !tokens.hasPermanentAdmin
+            case .update(_, let rights) where rights.isAdmin: target?.expiry != nil && !tokens.hasPermanentAdmin
+            case .update, .delete: isRequesterExpiring && target?.isPermanentAdmin == true
+            case .setMode(.enforce): isRequesterExpiring && !tokens.hasPermanentAdmin
+            default: false
+            }
+        guard isAtRisk else { return nil }
+        return HTTPFailure(
+            .conflict,
+            "a token that expires could become the last admin token; create and use an admin token without a ttl")
     }
 
     /// Keeps an admin who depends on a token from taking away the rights or the secret that it is using.

@@ -1,4 +1,5 @@
 import NIOCore
+import VikNetwork
 import VikPlatform
 import VikService
 import VikWire
@@ -105,6 +106,8 @@ protocol RequestHost: AnyObject {
     var auditLog: AuditLog? { get }
     var authenticator: Authenticator { get }
     var accessLog: AccessLog { get }
+    /// Those that the node has loaded. It dials with the first.
+    var clusterSecrets: [ClusterSecret] { get }
     var now: GatewayInstant { get }
 
     func warn(ofLeaderAt address: String)

@@ -81,3 +81,11 @@ package enum TokenFile {
         return words.first.map(Array.init)
     }
 }
+
+extension Token {
+    /// Lets admins compare root tokens across nodes.
+    package var fingerprint: String {
+        let text: [UInt8] = Array("vikdb fingerprint \(name) ".utf8) + secrets[0].secret
+        return Hex.encode(text.withUnsafeBytes { SHA256.digest(of: $0) }.prefix(4))
+    }
+}

@@ -219,6 +219,7 @@ package enum ClusterRecord: Equatable {
         switch key.first.flatMap(Tag.init) {
         case .slot, .listedSlot, .slotMemory, .ownedSlot, .slotShare: true
         case .idempotencyMemory: value.count > IdempotencyMemory.minBytes
+        case .token: Token.expires(value)
         default: false
         }
     }

@@ -24,7 +24,7 @@ package struct LaterRevocations: Equatable {
             }
             let rights: Rights = token.rights.intersection(successor.rights)
             if rights != token.rights { commands.append(.update(name: token.name, rights)) }
-            if rights.isAdmin { hasAdmin = true }
+            if rights.isAdmin, token.expiry == nil { hasAdmin = true }
         }
         let wasEnforced: Bool = restored.policy.mode == .enforce
         let isEnforced: Bool = later.policy.mode == .enforce

@@ -140,6 +140,7 @@ extension FileDump {
         case .token(let name):
             Token(name: name, value).map {
                 "put id \($0.id), \(count($0.secrets.count, "secret")), allows \($0.rights)"
+                    + ($0.expiry.map { ", expires at \(WallClock.text(of: $0))" } ?? "")
             }
         case .tokenPolicy: TokenPolicy(value).map { "put \($0.mode.name)" }
         case .historyCutoffs:

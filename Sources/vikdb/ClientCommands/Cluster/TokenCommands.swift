@@ -14,6 +14,7 @@ struct TokenCommands: RemoteCommand {
         commandName: "token", abstract: "Creates, lists, changes and enforces access tokens.",
         discussion: """
               vikdb token create NAME -allow RIGHTS   prints NAME.SECRET, only this once
+              vikdb token create … -ttl 1h            makes one that expires
               vikdb token create … -secret-file -     uses the secret on standard input
               vikdb token update NAME -allow RIGHTS   replaces the rights
               vikdb token delete NAME
@@ -57,6 +58,12 @@ struct TokenCommands: RemoteCommand {
         completion: .file(), transform: FlagValues.file)
     var secretFile: String?
 
+    @Option(
+        name: .both("ttl"),
+        help: .time("For create: when the access token expires.", in: FlagValues.lifetimes, default: "never"),
+        transform: FlagValues.duration(FlagValues.lifetimes))
+    var ttl: Duration?
+
     @Flag(name: .both("finish"), help: "For rotate: drop the old secret.")
     var finishes = false
 
@@ -79,6 +86,7 @@ struct TokenCommands: RemoteCommand {
             throw ValidationError("only rotate takes -finish or -cancel, and not both")
         }
         guard secretFile == nil || action == .create else { throw ValidationError("only create takes -secret-file") }
+        guard ttl == nil || action == .create else { throw ValidationError("only create takes -ttl") }
         if format.isJSON, action != .list, action != .own {
             throw ValidationError("only list and self take -json or -output json")
         }
@@ -114,9 +122,12 @@ struct TokenCommands: RemoteCommand {
         switch action {
         case .create:
             if let secretFile {
-                return try await db.createToken(name, allowing: rights, secret: Self.secret(in: secretFile))
+                return try await db.createToken(
+                    name, allowing: rights, secret: Self.secret(in: secretFile), expiresAfter: ttl)
             }
-            try await printSecret(undoneBy: "delete \(name)") { try await db.createToken(name, allowing: rights) }
+            try await printSecret(undoneBy: "delete \(name)") {
+                try await db.createToken(name, allowing: rights, expiresAfter: ttl)
+            }
         case .update: try await db.updateToken(name, allowing: rights)
         case .delete: try await db.deleteToken(name)
         case .rotate where finishes: try await db.finishRotation(ofToken: name)
@@ -178,10 +189,19 @@ struct TokenCommands: RemoteCommand {
         }
     }
 
+    /// Rounded down to a unit that keeps it short.
+    private static func text(of left: Duration) -> String {
+        let seconds: Int64 = left.components.seconds
+        let units: [(seconds: Int64, name: String)] = [(86_400, "d"), (3_600, "h"), (60, "m")]
+        let unit = units.first { seconds >= 2 * $0.seconds } ?? (1, "s")
+        return "\(seconds / unit.seconds)\(unit.name)"
+    }
+
     private struct Line: Encodable {
         let name: String
         let allow: [String]
         let rotating: Bool
+        let expiresIn: Int64?
         let lastUsed: [String?]?
         let trackedSince: String?
     }
@@ -195,7 +215,7 @@ struct TokenCommands: RemoteCommand {
         guard !format.isJSON else {
             let line = Line(
                 name: token.name, allow: token.rights.map(RightWords.word), rotating: token.isRotating,
-                lastUsed: times, trackedSince: since)
+                expiresIn: token.expiresIn?.components.seconds, lastUsed: times, trackedSince: since)
             return try StandardOutput.write(line: line.jsonLine())
         }
         var columns = [token.name, RightWords.text(of: token.rights)]
@@ -207,6 +227,9 @@ struct TokenCommands: RemoteCommand {
             } else {
                 columns.append("\(label)not used since \(since ?? "")")
             }
+        }
+        if let left = token.expiresIn {
+            columns.append(left == .zero ? "expired" : "expires in \(Self.text(of: left))")
         }
         try StandardOutput.write(line: columns.map(LogText.escaped).joined(separator: "\t"))
     }

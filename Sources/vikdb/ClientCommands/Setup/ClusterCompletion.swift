@@ -10,7 +10,7 @@ struct ClusterCompletion {
     /// What the operator should know, although nothing is left to do.
     private(set) var warnings: [String] = []
     var waitsForLostNodes: Bool = true
-    private let directory: SetupDirectory
+    let directory: SetupDirectory
     private var access: AdminConnection
 
     private static let adminName: String = "admin"
@@ -28,7 +28,7 @@ struct ClusterCompletion {
         let root = try directory.rootToken()
         let admin = try directory.adminToken()
         // Nodes log each use of the root token, so it comes second once there is another.
-        let tokens = inventory.isSecured ? [admin, root] : [root, admin]
+        let tokens = inventory.isSecured ? [admin, root, try directory.formerRootToken()] : [root, admin]
         access = try AdminConnection(
             to: inventory.current, authorityFile: directory.path(SetupFiles.authority), client: client,
             tokens: tokens.compactMap(\.self))
@@ -40,12 +40,15 @@ struct ClusterCompletion {
         inventory.isSecured = false
     }
 
-    /// Makes the changes that are possible now.
-    ///
-    /// - Returns: what is still missing, as sentences; empty if the cluster is complete.
-    mutating func advance() async throws(CommandFailure) -> [String] {
+    /// For a root token that is new.
+    mutating func use(_ token: String) { access.tokens.append(token) }
+
+    /// Runs one step of any command. A node's error becomes an obstacle, because it may pass.
+    mutating func attempt(_ step: (inout ClusterCompletion) async throws -> [String]) async throws(CommandFailure)
+        -> [String]
+    {
         do {
-            return try await takeNextStep()
+            return try await step(&self)
         } catch let error as VikError {
             if error.isDenial { access.tryNextToken() }
             return [error.message]
@@ -54,15 +57,30 @@ struct ClusterCompletion {
         }
     }
 
-    private mutating func takeNextStep() async throws -> [String] {
+    /// Asks all nodes for their status.
+    mutating func survey() async throws -> (planner: SetupPlanner, tokens: [String]) {
         let survey = await ClusterSurvey.take(access.client(for: inventory.current))
         if survey.hasDenial { access.tryNextToken() }
         let planner = SetupPlanner(inventory, survey, waitsForLostNodes: waitsForLostNodes)
         let serving = planner.nodesWithLeader
-        var tokens: [String] = []
-        if survey.leader != nil, !serving.isEmpty {
-            tokens = try await access.client(for: serving).tokens().map(\.name)
+        guard survey.leader != nil, !serving.isEmpty else { return (planner, []) }
+        return (planner, try await access.client(for: serving).tokens().map(\.name))
+    }
+
+    /// By node name, those that the nodes have loaded.
+    func reportedCredentials(of nodes: [Inventory.Node]) async -> [String: CredentialFingerprints] {
+        await withTaskGroup(of: (String, CredentialFingerprints?).self) { group in
+            for node in nodes { group.addTask { [access] in (node.name, await access.credentials(of: node)) } }
+            return await group.reduce(into: [:]) { $0[$1.0] = $1.1 }
         }
+    }
+
+    /// Makes the changes that are possible now.
+    ///
+    /// - Returns: what is still missing, as sentences; empty if the cluster is complete.
+    mutating func takeNextStep() async throws -> [String] {
+        let (planner, tokens) = try await survey()
+        let serving = planner.nodesWithLeader
         switch planner.nextStep(hasTokens: !tokens.isEmpty) {
         case .wait(let obstacles): return obstacles.map { $0.sentence(in: directory, serving: serving) }
         case .stop(let obstacle): throw CommandFailure(obstacle.sentence(in: directory, serving: serving))
@@ -81,7 +99,7 @@ struct ClusterCompletion {
 
     // MARK: Members
 
-    private mutating func record(_ observed: Inventory) throws(CommandFailure) {
+    mutating func record(_ observed: Inventory) throws(CommandFailure) {
         let before = inventory
         try update { $0 = observed }
         for node in before.current where node.state != .planned && observed[node.name]?.state == .removed {
@@ -120,7 +138,7 @@ struct ClusterCompletion {
         }
     }
 
-    private mutating func update(_ change: (inout Inventory) -> Void) throws(CommandFailure) {
+    mutating func update(_ change: (inout Inventory) -> Void) throws(CommandFailure) {
         let before = inventory
         change(&inventory)
         if inventory != before { try directory.save(inventory) }
@@ -196,7 +214,7 @@ struct ClusterCompletion {
 struct AdminConnection: Sendable {
     private let configuration: VikClient.Configuration
     /// The first is in use. An operator may have rotated or withdrawn either.
-    private var tokens: [String]
+    fileprivate var tokens: [String]
 
     /// Long enough for an election.
     private static let timeout: Duration = .seconds(5)
@@ -218,6 +236,23 @@ struct AdminConnection: Sendable {
 
     mutating func tryNextToken() {
         tokens.append(tokens.removeFirst())
+    }
+
+    /// Nil if the node does not respond, or is of an earlier release. A node without data knows only its root token.
+    func credentials(of node: Inventory.Node) async -> CredentialFingerprints? {
+        struct Body: Decodable {
+            let nodeCredentials: CredentialFingerprints?
+        }
+        for token in tokens {
+            do throws(VikError) {
+                let db: VikClient = client(for: [node], token: token)
+                let request = APIRequest(.get, "/auth/self")
+                return try await db.send(request, to: node.target, for: Body.self).nodeCredentials
+            } catch {
+                if error.origin == .noConnection { break }
+            }
+        }
+        return nil
     }
 
     /// - Parameter nodes: at least one.

@@ -38,6 +38,7 @@ extension Inventory {
     /// an operator adds it again. One that a recovery has left behind is planned again.
     mutating func observe(_ leader: NodeReport, _ descent: Descent) {
         let members = leader.members ?? []
+        if descent == .recovered, leader.cluster != nil { hasLostMachines = true }
         if let id = leader.cluster, id != cluster?.id { cluster = Cluster(id: id, version: leader.commitIndex ?? 0) }
         for (position, node) in nodes.enumerated() {
             if let entry = node.entry(in: members) {
@@ -47,7 +48,11 @@ extension Inventory {
             } else if node.state == .member || node.state == .founder {
                 nodes[position].state = descent == .recovered ? .planned : .removed
                 nodes[position].isLost = descent == .recovered ? true : nil
+                isRotationDue = true
             }
+        }
+        if moves.isEmpty {
+            for position in nodes.indices { nodes[position].restartedWith = nil }
         }
         for member in members { adopt(member) }
         for node in current where node.entry(in: members)?.role == "voter" {
@@ -77,6 +82,7 @@ extension Inventory {
 
     /// Records that a node which another replaces is not a member, so that it is never added or removed again.
     mutating func completeReplacement(of name: String) {
+        if self[name]?.state != .removed { isRotationDue = true }
         for position in nodes.indices {
             nodes[position].replaces.removeAll { $0 == name }
             if nodes[position].name == name { nodes[position].state = .removed }

@@ -26,6 +26,8 @@ package struct Inventory: Codable, Equatable, Sendable {
         var isLost: Bool?
         /// Its replication address in the cluster, until `finish` has recorded a new one there.
         var formerAddress: String?
+        /// The moves with which `apply` has last restarted it.
+        package var restartedWith: String?
 
         var replicationAddress: String { Inventory.address(hosts[0], replicationPort) }
         var endpoint: String { "https://" + Inventory.address(hosts[0], apiPort) }
@@ -46,6 +48,13 @@ package struct Inventory: Codable, Equatable, Sendable {
         let version: UInt64
     }
 
+    /// A replacement of the cluster secret and the root token that has begun.
+    package struct Rotation: Codable, Equatable, Sendable {
+        package var stage: RotationStage = .accept
+        /// The fingerprint of the secret that has reached this stage; nil until there is one.
+        var secret: String?
+    }
+
     static let currentVersion: Int = 1
 
     private(set) var version: Int = currentVersion
@@ -55,6 +64,14 @@ package struct Inventory: Codable, Equatable, Sendable {
     var cluster: Cluster?
     /// Removed nodes stay, so that no name is used twice.
     var nodes: [Node] = []
+    package var rotation: Rotation?
+    /// The fingerprints of the secrets and root tokens that the directory's may replace, oldest first.
+    package var predecessors: [String]?
+    /// True while a machine that is no longer a member has the credentials.
+    package var isRotationDue: Bool?
+    /// True after a recovery, until the operator has said that the machines which it left behind are wiped. They retire
+    /// only while they share the cluster secret.
+    package var hasLostMachines: Bool?
 
     /// The nodes that have not been removed.
     package var current: [Node] { nodes.filter { $0.state != .removed } }
@@ -128,6 +145,8 @@ package struct Inventory: Codable, Equatable, Sendable {
             throw CommandFailure("\(name) is a member: use vikdb remove", status: SetupStatus.usage)
         }
         nodes.remove(at: position)
+        // Its bundle may have been installed.
+        isRotationDue = true
         for position in nodes.indices { nodes[position].replaces.removeAll { $0 == name } }
     }
 
@@ -154,6 +173,12 @@ package struct Inventory: Codable, Equatable, Sendable {
     }
 
     func moves(for node: Node) -> [NodeBundle.Move] { toldOfMoves.contains { $0.name == node.name } ? moves : [] }
+
+    /// Nil unless the node has yet to be restarted for the moves. They then stand in this text.
+    package func restartReason(for node: Node) -> String? {
+        let text: String = moves(for: node).map { "\($0.old)=\($0.new)" }.joined(separator: ",")
+        return text.isEmpty || node.restartedWith == text ? nil : text
+    }
 
     /// What is wrong with an inventory that was edited by hand; nil if nothing is.
     var problem: String? {

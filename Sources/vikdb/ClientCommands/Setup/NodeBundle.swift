@@ -30,9 +30,7 @@ struct NodeBundle {
     let certificate: CertificateList
     let key: [UInt8]
     let authority: CertificateList
-    let clusterSecret: [UInt8]
-    /// Empty if the operator has withdrawn it.
-    let rootToken: [UInt8]
+    var credentials: SharedCredentials
     /// Of all nodes, as far as the cluster has not recorded them.
     var moves: [Move] = []
 
@@ -55,10 +53,13 @@ struct NodeBundle {
             \(start.rawValue) = \(peers.map(\.description).joined(separator: ","))
             secured = \(isSecured)
             \(movesLine ?? "")
+            \(credentials.predecessors.isEmpty ? "" : "predecessors = " + credentials.predecessors.joined(separator: ","))
+            \(credentials.stage == .replace ? "" : "rotation = \(credentials.stage)")
             """
         let sections: [(name: String, content: [UInt8])] = [
             ("node", Array(settings.utf8)), ("certificate", certificate.pem), ("key", key),
-            ("authority", authority.pem), ("cluster-secret", clusterSecret), ("root-token", rootToken),
+            ("authority", authority.pem), ("cluster-secret", credentials.clusterSecret),
+            ("root-token", credentials.rootToken),
         ]
         var lines = [
             Self.header + String(Self.version), "# Keep this file private. Install it with: vikdb setup install FILE",
@@ -96,7 +97,8 @@ extension NodeBundle {
             let apiPort = Int(settings["api-port"] ?? ""), (1...65_535).contains(apiPort),
             let start = [Start.cluster, .join].first(where: { settings[$0.rawValue] != nil }),
             let peers = try? FlagValues.cluster(settings[start.rawValue] ?? ""),
-            let isSecured = Bool(settings["secured"] ?? "")
+            let isSecured = Bool(settings["secured"] ?? ""),
+            let stage = settings["rotation"].map(RotationStage.init) ?? .replace
         else { throw invalid }
         guard let certificate = CertificateList(pem: Self.file(sections["certificate"] ?? [])),
             let authority = CertificateList(pem: Self.file(sections["authority"] ?? []))
@@ -104,8 +106,10 @@ extension NodeBundle {
         self.init(
             nodeName: nodeName, address: address, apiPort: apiPort, start: start, peers: peers, isSecured: isSecured,
             certificate: certificate, key: Self.file(sections["key"] ?? []), authority: authority,
-            clusterSecret: Self.file(sections["cluster-secret"] ?? []),
-            rootToken: Self.file(sections["root-token"] ?? []))
+            credentials: SharedCredentials(
+                clusterSecret: Self.file(sections["cluster-secret"] ?? []),
+                rootToken: Self.file(sections["root-token"] ?? []),
+                predecessors: settings["predecessors"]?.split(separator: ",").map(String.init) ?? [], stage: stage))
         for move in settings["new-addresses"]?.split(separator: ",") ?? [] {
             let ends: [HostPort] = move.split(separator: "=").compactMap { try? FlagValues.address(String($0)) }
             guard ends.count == 2 else { throw invalid }
@@ -147,8 +151,8 @@ extension NodeBundle {
     private func checkCredentials() throws(Defect) {
         do {
             _ = try APICredentials(certificate: certificate.pem, key: key)
-            _ = try ClusterSecret.parse(clusterSecret)
-            if !rootToken.isEmpty { _ = try TokenFile.rootToken(Array(rootToken.dropLast())) }
+            _ = try ClusterSecret.parse(credentials.clusterSecret)
+            if !credentials.rootToken.isEmpty { _ = try TokenFile.rootToken(Array(credentials.rootToken.dropLast())) }
         } catch {
             throw Defect(reason: "its credentials are invalid: \(error)")
         }

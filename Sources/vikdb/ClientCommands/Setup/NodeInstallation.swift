@@ -30,6 +30,8 @@ struct NodeInstallation {
     private(set) var refreshedJoin: JoinSetting?
     /// Nil unless the bundle changes an installed node's addresses.
     private(set) var movedSettings: MovedSettings?
+    /// What becomes of an installed node's cluster secret and root token.
+    private(set) var credentialChange = SharedCredentials.Change()
     /// Whether the node gets the right to found its cluster.
     private(set) var founds: Bool = false
     private let hasStore: Bool
@@ -67,6 +69,7 @@ struct NodeInstallation {
         if let settings = try customSettings() {
             files = try renewedFiles(settings)
             kind = files.isEmpty ? .unchanged : .renewal
+            try planCredentialChange(settings)
             founds = mustFound
             if founds { files.append(foundersFile) }
             if bundle.isSecured { refreshedJoin = JoinSetting(for: bundle, refreshing: settings) }
@@ -135,8 +138,8 @@ struct NodeInstallation {
         }
         let credentials = [
             File(path: layout.authority, contents: bundle.authority.pem, isSecret: false),
-            File(path: layout.clusterSecret, contents: bundle.clusterSecret, isSecret: true),
-            File(path: layout.rootToken, contents: bundle.rootToken, isSecret: true),
+            File(path: layout.clusterSecret, contents: bundle.credentials.clusterSecret, isSecret: true),
+            File(path: layout.rootToken, contents: bundle.credentials.rootToken, isSecret: true),
             File(path: layout.key, contents: bundle.key, isSecret: true),
             File(path: layout.certificate, contents: bundle.certificate.pem, isSecret: false),
         ]
@@ -198,6 +201,21 @@ struct NodeInstallation {
     }
 
     // MARK: An installed node
+
+    private mutating func planCredentialChange(_ settings: SettingsFile) throws(CommandFailure) {
+        // The operator may have moved either file, or do without.
+        let secretFile: String? = settings["cluster-secret-file"]
+        let tokenFile: String? = settings["root-token-file"]
+        let token: String? = try tokenFile.flatMap { path throws(CommandFailure) in try SetupFiles.rootToken(at: path) }
+        let secret: [UInt8]? = try secretFile.flatMap { path throws(CommandFailure) in try SetupFiles.read(path) }
+        credentialChange = bundle.credentials.change(ofSecret: secret, rootToken: token)
+        if let secretFile, let contents = credentialChange.clusterSecret {
+            files.append(File(path: secretFile, contents: contents, isSecret: true))
+        }
+        if let tokenFile, let contents = credentialChange.rootToken {
+            files.append(File(path: tokenFile, contents: contents, isSecret: true))
+        }
+    }
 
     private func renewedFiles(_ settings: SettingsFile) throws(CommandFailure) -> [File] {
         guard let name = settings["node-id"] else {

@@ -10,18 +10,17 @@ struct SetupCommands: ParsableCommand {
         commandName: "setup", abstract: "Sets up a secure cluster on several machines.",
         discussion: """
               vikdb setup create prod 10.0.0.1 10.0.0.2 10.0.0.3
-              ssh 10.0.0.1 sudo vikdb setup install - < prod/node1.bundle   # and so on
-              vikdb setup finish prod
+              vikdb setup apply prod
 
             The cluster has HTTPS, encrypted replication and enforced access tokens. The directory, here prod, stays \
             on your own machine. Keep it private and back it up: it holds the CA's key, which no node gets.
 
-            The exit status is 0 on success, 4 if finish runs out of time, 64 for invalid arguments, and 1 for any \
+            The exit status is 0 on success, 4 if a wait runs out of time, 64 for invalid arguments, and 1 for any \
             other failure.
             """,
         subcommands: [
-            SetupCreateCommand.self, SetupInstallCommand.self, SetupFinishCommand.self, SetupAddCommand.self,
-            SetupMoveCommand.self, SetupRenewCommand.self,
+            SetupCreateCommand.self, SetupApplyCommand.self, SetupAddCommand.self, SetupMoveCommand.self,
+            SetupRenewCommand.self, SetupRotateCommand.self, SetupInstallCommand.self, SetupFinishCommand.self,
         ])
 }
 
@@ -86,8 +85,7 @@ struct SetupCreateCommand: Subcommand {
 
                 Install VikDB on each machine, and run:
 
-                \(instructions.installCommands(for: inventory.nodes))
-                \(instructions.finishCommand)
+                \(instructions.commands(toInstall: inventory.nodes))
                 """)
             if let warning = instructions.sizeWarning { StandardError.warn("setup create", warning) }
         }
@@ -98,7 +96,7 @@ struct SetupCreateCommand: Subcommand {
 struct SetupAddCommand: Subcommand {
     static let configuration = CommandConfiguration(
         commandName: "add", abstract: "Writes the bundle for another machine.",
-        discussion: "After you have installed the bundle, vikdb setup finish makes the node a member.")
+        discussion: "vikdb setup apply then makes the node a member.")
 
     @Argument(
         help: ArgumentHelp("The cluster's directory.", valueName: "directory"), completion: .directory,
@@ -109,7 +107,7 @@ struct SetupAddCommand: Subcommand {
         help: ArgumentHelp("The machine's name or address, and any further names.", valueName: "host,…"))
     var machine: String
 
-    @Option(name: .both("replace"), help: .value("node-id", "The node that finish removes once the new one votes."))
+    @Option(name: .both("replace"), help: .value("node-id", "The node that is removed once the new one votes."))
     var replace: String?
 
     @Option(
@@ -149,11 +147,9 @@ struct SetupAddCommand: Subcommand {
 
                 Install VikDB on the new machine, and run:
 
-                \(instructions.installCommands(for: [node]))
-                \(instructions.finishCommand)
+                \(instructions.commands(toInstall: [node]))
 
-                Then add \(node.endpoint) to your clients, the archiver and Prometheus. Install the other
-                nodes' bundles again too, so that they can find the new members after losing a disk.
+                Then add \(node.endpoint) to your clients, the archiver and Prometheus.
                 """)
             if inventory.wanted.count > 1, let warning = instructions.sizeWarning {
                 StandardError.warn("setup add", warning)
@@ -166,7 +162,7 @@ struct SetupAddCommand: Subcommand {
     {
         guard inventory.hasStarted else {
             throw CommandFailure(
-                "the cluster must run before it can grow; first run vikdb setup finish \(directory.name.shellQuoted)")
+                "the cluster must run before it can grow; first run vikdb setup apply \(directory.name.shellQuoted)")
         }
         let replaced = replace.flatMap { inventory[$0] }
         if let replace, replaced == nil {
@@ -194,8 +190,8 @@ struct SetupMoveCommand: Subcommand {
     static let configuration = CommandConfiguration(
         commandName: "move", abstract: "Writes a node's bundle for a new address, or with other host names.",
         discussion: """
-            After you have installed the bundle and restarted the node, vikdb setup finish records the address in the \
-            cluster. If several machines move together, first run this command for each of them.
+            vikdb setup apply then restarts the node with that bundle, and records the address in the cluster. If \
+            several machines move together, first run this command for each of them.
             """)
 
     @Argument(
@@ -222,7 +218,7 @@ struct SetupMoveCommand: Subcommand {
             var inventory: Inventory = try directory.inventory()
             guard inventory.hasStarted else {
                 throw CommandFailure(
-                    "the cluster has not run yet: run vikdb setup finish \(directory.name.shellQuoted), or create it anew"
+                    "the cluster has not run yet: run vikdb setup apply \(directory.name.shellQuoted), or create it anew"
                 )
             }
             let wasMoving: Bool = inventory.members.contains { $0.name == nodeName && $0.formerAddress != nil }
@@ -264,7 +260,7 @@ struct SetupRenewCommand: Subcommand {
                 """
                 The new certificates are valid until \(CertificateValidity.date(end)). Install them:
 
-                \(instructions.installCommands(for: inventory.wanted))
+                \(instructions.commands(toInstall: inventory.wanted))
                 """)
             // The longest validity is a second short of whole days.
             if end < wantedEnd - 1 {

@@ -17,6 +17,8 @@ final class SetupDirectory {
     /// Marks a directory whose creation may be repeated. A CA without an inventory may otherwise be in use.
     private static let creationMarker: String = ".creating"
     static let adminTokenFile: String = "admin.token"
+    /// During a rotation, some nodes accept only this one.
+    private static let formerRootTokenFile: String = "former-root.token"
     static let environmentFile: String = "admin.env"
     /// Clients on a node's own machine use these, whatever its other addresses are.
     private static let localHosts: [String] = ["localhost", "127.0.0.1", "::1"]
@@ -59,7 +61,7 @@ final class SetupDirectory {
         let authority = CertificateAuthority()
         try directory.write(authority.files.key, to: authorityKeyFile)
         try SetupFiles.write(authority.files.certificate, to: directory.path(SetupFiles.authority), mode: 0o644)
-        try directory.write(line: ClusterSecret.randomLine(), to: SetupFiles.clusterSecret)
+        try directory.replaceClusterSecret()
         try directory.write(line: "root." + ClusterSecret.randomLine(), to: SetupFiles.rootToken)
         return directory
     }
@@ -122,8 +124,7 @@ final class SetupDirectory {
         -> Int
     {
         let authority = try authority()
-        let secret = try clusterSecret()
-        let rootToken = try rootToken()
+        let credentials: SharedCredentials = try credentials(for: inventory)
         for node in nodes {
             let hosts = node.hosts + Self.localHosts.filter { !node.hosts.contains($0) }
             let files = authority.chained(authority.sign(names: hosts, validDays: validDays))
@@ -132,18 +133,18 @@ final class SetupDirectory {
                 nodeName: node.name, address: try! HostPort.parse(node.replicationAddress), apiPort: node.apiPort,
                 start: start, peers: peers, isSecured: inventory.isSecured,
                 certificate: CertificateList(pem: files.certificate)!, key: files.key,
-                authority: CertificateList(pem: authority.files.certificate)!, clusterSecret: secret,
-                rootToken: Array((rootToken ?? "").utf8))
+                authority: CertificateList(pem: authority.files.certificate)!, credentials: credentials)
             bundle.moves = inventory.moves(for: node)
             try SetupFiles.write(bundle.text, to: bundlePath(of: node))
         }
         return authority.end(afterDays: validDays)
     }
 
-    /// Makes the bundles name the current members, and keeps their credentials. Otherwise the founders' bundles would
-    /// start an empty cluster without access tokens on reinstalled machines, and clients would trust it.
+    /// Gives the bundles the current members and secrets, and keeps their certificates. Otherwise, on reinstalled
+    /// machines, the founders' bundles would start an empty cluster that clients trust, or bring back a leaked token.
     func updateBundles(for inventory: Inventory) throws(CommandFailure) {
-        for node in inventory.wanted {
+        let credentials: SharedCredentials = try credentials(for: inventory)
+        for node in inventory.current {
             // A missing or damaged bundle cannot be installed, and `renew` replaces it.
             guard let file = try SetupFiles.read(bundlePath(of: node)) else { continue }
             guard var bundle = try? NodeBundle(parsing: file) else { continue }
@@ -152,8 +153,17 @@ final class SetupDirectory {
             bundle.peers = peers
             bundle.moves = inventory.moves(for: node)
             bundle.isSecured = inventory.isSecured
+            bundle.credentials = credentials
             if bundle.text != file { try SetupFiles.write(bundle.text, to: bundlePath(of: node)) }
         }
+    }
+
+    func bundle(of node: Inventory.Node) throws(CommandFailure) -> [UInt8] {
+        guard let file = try SetupFiles.read(bundlePath(of: node)), (try? NodeBundle(parsing: file)) != nil else {
+            throw CommandFailure(
+                "\(bundlePath(of: node)) is missing or damaged: run vikdb setup renew \(name.shellQuoted)")
+        }
+        return file
     }
 
     private static func firstStart(of node: Inventory.Node, in inventory: Inventory) throws(CommandFailure)
@@ -186,6 +196,35 @@ final class SetupDirectory {
     }
 
     var renewAuthorityCommand: String { "vikdb certs -dir \(name.shellQuoted) -renew-authority" }
+
+    // MARK: Secrets
+
+    func credentials(for inventory: Inventory) throws(CommandFailure) -> SharedCredentials {
+        var credentials = SharedCredentials(
+            clusterSecret: try clusterSecret(), rootToken: Array((try rootToken().map { $0 + "\n" } ?? "").utf8),
+            predecessors: inventory.predecessors ?? [], stage: .replace)
+        if let rotation = inventory.rotation {
+            // A secret that was written by hand meanwhile is known to no node yet.
+            credentials.stage =
+                rotation.secret == credentials.fingerprints.clusterSecrets.first ? rotation.stage : .accept
+        }
+        return credentials
+    }
+
+    func replaceClusterSecret() throws(CommandFailure) {
+        try write(line: ClusterSecret.randomLine(), to: SetupFiles.clusterSecret)
+    }
+
+    func replaceRootToken() throws(CommandFailure) {
+        if let former = try rootToken() { try write(line: former, to: Self.formerRootTokenFile) }
+        try write(line: "root." + ClusterSecret.randomLine(), to: SetupFiles.rootToken)
+    }
+
+    func formerRootToken() throws(CommandFailure) -> String? {
+        try SetupFiles.rootToken(at: path(Self.formerRootTokenFile))
+    }
+
+    func forgetFormerRootToken() { unlink(path(Self.formerRootTokenFile)) }
 
     private func clusterSecret() throws(CommandFailure) -> [UInt8] {
         let file = try required(SetupFiles.clusterSecret)

@@ -18,6 +18,9 @@ struct SetupInstallCommand: Subcommand {
             the installed ones are newer. The node uses them within ten seconds, without a restart. Once the cluster \
             has run, a bundle also lists its current members. The command adds those to the node's setting "join", and \
             removes the setting "cluster". After vikdb setup move, it also sets "new-addresses".
+
+            It replaces the cluster secret or the root token only if the bundle names the installed one as its \
+            predecessor, as those of vikdb setup rotate do. If they differ otherwise, it keeps them, and fails.
             """)
 
     @Argument(
@@ -65,6 +68,7 @@ struct SetupInstallCommand: Subcommand {
             if let join = installation.refreshedJoin {
                 print("Changed \(LogText.escaped(layout.settings)), for the node's next start: \(join.line)")
             }
+            try report(installation.credentialChange, of: bundle)
             // A renewal starts nothing, because the node may have been stopped on purpose, with its disk unmounted.
             let mayBeInterrupted = installation.kind == .unchanged && installation.hasNeverRun
             guard installation.kind == .new || mayBeInterrupted || mustFound else { return }
@@ -101,6 +105,15 @@ struct SetupInstallCommand: Subcommand {
         if kind != .new, isBehindNAT {
             StandardError.warn("setup install", "-behind-nat has no effect, because the settings are not changed")
         }
+    }
+
+    private func report(_ change: SharedCredentials.Change, of bundle: NodeBundle) throws(CommandFailure) {
+        if change.clusterSecret != nil { print("Changed the cluster secret. No restart is needed.") }
+        if change.rootToken != nil { print("Changed the root token. No restart is needed.") }
+        guard !change.conflicts.isEmpty else { return }
+        throw CommandFailure(
+            "\(bundle.nodeName) keeps its \(change.conflicts.joined(separator: " and ")), although the bundle has "
+                + "another. If the bundle is current, give all nodes new ones with: vikdb setup rotate DIRECTORY")
     }
 
     private func start(_ layout: NodeLayout) throws(CommandFailure) {

@@ -42,25 +42,29 @@ struct SetupInstructions {
         return lines.joined(separator: "\n")
     }
 
-    func installCommands(for nodes: [Inventory.Node]) -> String {
-        let commands = nodes.map { node in
-            let bundle = directory.bundlePath(of: node).shellQuoted
-            guard HostList.isLoopback(node.hosts[0]) else {
-                return "    ssh \(node.hosts[0]) sudo vikdb setup install - < \(bundle)"
-            }
-            return "    vikdb setup install \(bundle) -into \(directory.path(node.name).shellQuoted)"
+    /// Nodes on loopback addresses are not reached through ssh, and run without the service.
+    func commands(toInstall nodes: [Inventory.Node]) -> String {
+        let name: String = directory.name.shellQuoted
+        guard nodes.contains(where: { HostList.isLoopback($0.hosts[0]) }) else {
+            return "    vikdb setup apply \(name)"
         }
-        return commands.joined(separator: "\n")
+        let commands: [String] =
+            nodes.map { Self.localInstallCommand(for: $0, in: directory) } + ["vikdb setup finish \(name)"]
+        return commands.map { "    " + $0 }.joined(separator: "\n")
+    }
+
+    static func localInstallCommand(for node: Inventory.Node, in directory: SetupDirectory) -> String {
+        "vikdb setup install \(directory.bundlePath(of: node).shellQuoted) -into \(directory.path(node.name).shellQuoted)"
     }
 
     /// - Parameter told: the nodes whose bundles had a move of this node before.
     func steps(afterMoving node: Inventory.Node, correcting told: [Inventory.Node]) -> String {
         if node.formerAddress == nil, !told.isEmpty {
-            return "Called off the move of \(node.name). Install these bundles, and restart any node that ran with the "
-                + "move:\n\n\(installCommands(for: told))\n\(finishCommand)"
+            return "Called off the move of \(node.name). Run this, and restart any node that ran with the "
+                + "move:\n\n\(commands(toInstall: told))"
         }
         guard node.formerAddress != nil else {
-            return "Wrote the bundle of \(node.name). Install it:\n\n\(installCommands(for: [node]))\n\(finishCommand)"
+            return "Wrote the bundle of \(node.name). Install it:\n\n\(commands(toInstall: [node]))"
         }
         let moving: [Inventory.Node] = inventory.members.filter { $0.formerAddress != nil }
         let restarted: [Inventory.Node] = inventory.toldOfMoves
@@ -72,19 +76,13 @@ struct SetupInstructions {
             \(firewall)
 
             Stop \(moving.map(\.name).joined(separator: ", ")), and move the machine, or its /var/lib/vikdb, leaving no copy.
-            Then run:
+            These nodes need a restart with their new bundles: \(restarted.map(\.name).joined(separator: ", ")). Run:
 
-            \(installCommands(for: restarted))
-
-            Restart \(restarted.map(\.name).joined(separator: ", ")), and run:
-
-            \(finishCommand)
+            \(commands(toInstall: restarted))
 
             Then give \(node.endpoint) to your clients, the archiver and Prometheus.
             """
     }
-
-    var finishCommand: String { "    vikdb setup finish \(directory.name.shellQuoted)" }
 
     /// Nil if the number of nodes is a good one.
     var sizeWarning: String? {

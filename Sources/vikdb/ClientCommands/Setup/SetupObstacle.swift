@@ -1,9 +1,9 @@
 import VikClient
 import VikPlatform
 
-/// Why `vikdb setup finish` cannot finish. None of these advises discarding data or chooses among its copies, since
+/// Why `vikdb setup` cannot finish. None of these advises discarding data or chooses among its copies, since
 /// only `vikdb recover` can compare them.
-package enum SetupObstacle: Equatable {
+package enum SetupObstacle: Error, Equatable {
     case unreachable(Inventory.Node, VikError)
     case otherNodeResponds(Inventory.Node, name: String?)
     case severalClusters(String)
@@ -21,6 +21,9 @@ package enum SetupObstacle: Equatable {
     case notServing(Inventory.Node, String)
     case removalPostponed(String)
     case links(String)
+    case restartCostsMajority(String)
+    case credentialsUnknown(String)
+    case unknownMember(String)
 
     /// - Parameter serving: for the commands in it. After a restore onto other machines, admin.env names the old ones.
     func sentence(in directory: SetupDirectory, serving: [Inventory.Node]) -> String {
@@ -71,6 +74,15 @@ package enum SetupObstacle: Equatable {
                 + "join = \(others.joined(separator: ",")) and restart it"
         case .needsPromotion(let name): return "\(name) must vote before it replaces a node; run: vikdb promote \(name)"
         case .notServing(let node, let cause): return "\(node.name): \(cause)"
+        case .restartCostsMajority(let name):
+            return
+                "\(name) needs a restart, but the cluster has no majority without it. Start the nodes that are down, "
+                + "or restart it yourself and run vikdb setup finish \(directory.name.shellQuoted)"
+        case .credentialsUnknown(let name):
+            return "\(name) does not report its credentials, so the old ones stay. It must run, with VikDB 0.12.0 or "
+                + "later. If its machine is gone, replace or remove it first"
+        case .unknownMember(let name):
+            return "the member \(name) is not in \(inventoryFile), and would be cut off. Start it, or remove it"
         case .removalPostponed(let name):
             return "\(name) stays a member until all links are up; if it is the cause, stop it"
         }

@@ -2,7 +2,7 @@ import VikClient
 import VikCommandLine
 import VikWire
 
-/// Decides the next step of `vikdb setup finish`. It does no I/O.
+/// Decides the next step of `vikdb setup finish`, `apply` and `rotate`. It does no I/O.
 ///
 /// The inventory is a record of intentions, and may be out of date. Facts come from the survey.
 package struct SetupPlanner {
@@ -17,8 +17,8 @@ package struct SetupPlanner {
         case complete(warnings: [String])
     }
 
-    private let inventory: Inventory
-    private let survey: ClusterSurvey
+    let inventory: Inventory
+    let survey: ClusterSurvey
     private let waitsForLostNodes: Bool
     /// By node name. Each current node has either a report or a failure.
     private var reports: [String: NodeReport] = [:]
@@ -46,6 +46,11 @@ package struct SetupPlanner {
 
     /// - Parameter hasTokens: whether the cluster of ``nodesWithLeader`` has any access token.
     package func nextStep(hasTokens: Bool) -> Step {
+        firstStep(hasTokens: hasTokens) ?? step(for: survey.leader?.members ?? [])
+    }
+
+    /// What must happen before anything is changed; nil if the inventory describes the cluster that runs.
+    func firstStep(hasTokens: Bool) -> Step? {
         if let conflict = survey.conflict { return .wait([.severalClusters(conflict)]) }
         guard let leader = survey.leader, let members = leader.members, leader.commitIndex != 0,
             !nodesWithLeader.isEmpty
@@ -62,7 +67,23 @@ package struct SetupPlanner {
         if descent == .same, !excluded.isEmpty { return .wait(excluded.map(SetupObstacle.removed)) }
         var observed = inventory
         observed.observe(leader, descent)
-        return observed == inventory ? step(for: members) : .record(observed)
+        return observed == inventory ? nil : .record(observed)
+    }
+
+    /// The node that `apply` restarts next, or what it waits for; nil if no node needs a restart.
+    ///
+    /// - Parameters:
+    ///   - restarting: the node that was restarted last, unless it has responded since.
+    ///   - recentIndex: was committed a moment before the survey.
+    package func nextRestart(after restarting: String?, recentIndex: UInt64) -> Result<Inventory.Node, SetupObstacle>? {
+        let due: [Inventory.Node] = inventory.members.filter { inventory.restartReason(for: $0) != nil }
+        guard let first = due.first else { return nil }
+        if let restarting, let failure = failures[restarting] { return .failure(failure) }
+        // Without a leader there is no majority to lose.
+        let free: Inventory.Node? = due.first { node in
+            survey.leader == nil || !survey.links.isNeeded(node.name, recentIndex: recentIndex)
+        }
+        return free.map { .success($0) } ?? .failure(.restartCostsMajority(first.name))
     }
 
     private func step(for members: [NodeReport.Member]) -> Step {

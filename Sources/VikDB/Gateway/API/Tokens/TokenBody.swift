@@ -4,7 +4,7 @@ import VikWire
 
 /// Parses the requests under `/auth`. Errors quote no names, which may be whole tokens given by mistake.
 enum TokenBody {
-    private enum Field: String, JSONField { case allow, name, secret }
+    private enum Field: String, JSONField { case allow, name, secret, ttl }
     private enum ModeField: String, JSONField { case mode }
 
     private static let rightsShape =
@@ -23,11 +23,12 @@ enum TokenBody {
         return name
     }
 
-    /// - Parameter hasName: whether the body names the token, and may give its secret. If not, the name returned is
-    ///   empty.
+    /// - Parameter hasName: whether the body names the token, and may give its secret and its time to live. If not, the
+    ///   name returned is empty.
+    /// - Returns: among others the time to live, which is 0 for ever.
     static func token(
         _ body: ByteBuffer, hasName: Bool
-    ) throws(HTTPFailure) -> (name: String, rights: Rights, secret: TokenSecret?) {
+    ) throws(HTTPFailure) -> (name: String, rights: Rights, secret: TokenSecret?, seconds: UInt32) {
         let bytes = body.readableBytesUInt8Span
         let shape = hasName ? #"{"name": "…", \#(rightsShape)}"# : "{\(rightsShape)}"
         try RequestBody.rejectEmpty(bytes, expected: shape)
@@ -36,11 +37,13 @@ enum TokenBody {
         var name = ""
         var rights = [Right]()
         var secret: String?
+        var seconds: UInt32 = 0
         try reader.beginObject(bytes)
         while let field = try reader.nextField(&fields, in: bytes) {
             switch field {
             case .secret:
                 secret = try reader.withText(of: try reader.readString(bytes), in: bytes) { String(copying: $0) }
+            case .ttl: seconds = UInt32(try LifetimeFields.readSeconds(&reader, bytes).secondsRoundedUp)
             case .name:
                 let text = try reader.readString(bytes)
                 name = try reader.withText(of: text, in: bytes) { text throws(HTTPFailure) in try Self.name(text) }
@@ -64,8 +67,8 @@ enum TokenBody {
                 "a token may have \(Rights.maxPrefixes) prefixes with \(Rights.maxPrefixBytes) bytes in total (fixed); use shorter prefixes that cover more keys"
             )
         }
-        guard let secret else { return (name, all, nil) }
-        return (name, all, try Self.secret(secret, of: name))
+        guard let secret else { return (name, all, nil, seconds) }
+        return (name, all, try Self.secret(secret, of: name), seconds)
     }
 
     /// - Parameter text: the secret, or the whole token.

@@ -1,5 +1,6 @@
 import NIOCore
 import VikNetwork
+import VikPlatform
 import VikService
 import VikWire
 
@@ -28,9 +29,7 @@ struct TokenChangeHandler: RequestHandler {
         return .write(context.forwarding(.token(command))) { written, _ throws(HTTPFailure) in
             guard case .token(let outcome) = written.result else { throw .unexpectedResult }
             let name = command.name ?? ""
-            if outcome == .exists, secret == nil, case .create(_, let hashes, let rights) = command {
-                return Self.confirm(name, hashes, rights)
-            }
+            if outcome == .exists, secret == nil { return try Self.confirm(command) }
             if let failure = Self.failure(outcome, name: name) { throw failure }
             guard let secret else { return .respond(.changed(index: written.version)) }
             var response = Response.success(capacity: 256) { json in
@@ -43,13 +42,27 @@ struct TokenChangeHandler: RequestHandler {
     }
 
     /// Succeeds if the existing token has this secret and these rights, so that a client can retry its creation.
-    private static func confirm(_ name: String, _ secret: SecretHashes, _ rights: Rights) -> RequestStep {
+    private static func confirm(_ command: TokenCommand) throws(HTTPFailure) -> RequestStep {
+        switch command {
+        case .create(let name, let secret, let rights): confirm(name, secret, rights, expires: false)
+        case .createDated(let name, let secret, let rights, let dating):
+            confirm(name, secret, rights, expires: dating.seconds > 0)
+        default: throw .unexpectedResult
+        }
+    }
+
+    private static func confirm(_ name: String, _ secret: SecretHashes, _ rights: Rights, expires: Bool) -> RequestStep
+    {
         .read(.tokens(from: name, limit: 1), .linearizable) { read, _ throws(HTTPFailure) in
             guard let token = read.value.tokens.first, token.name == name, token.secrets.contains(secret) else {
                 throw HTTPFailure(.conflict, "token \"\(name)\" exists with another secret; rotate or delete it")
             }
             guard Set(token.rights.all) == Set(rights.all) else {
                 throw HTTPFailure(.conflict, "token \"\(name)\" exists with other rights; update it")
+            }
+            guard expires == (token.expiry != nil) else {
+                throw HTTPFailure(
+                    .conflict, "token \"\(name)\" exists \(expires ? "without" : "with") a ttl; delete it")
             }
             return .respond(.changed(index: token.id.createdAt))
         }
@@ -61,10 +74,14 @@ struct TokenChangeHandler: RequestHandler {
     ) {
         switch action {
         case .create:
-            let (name, rights, given) = try TokenBody.token(body, hasName: true)
-            if let given { return (.create(name: name, given.hashes, rights), nil) }
-            let secret = TokenSecret(random: context.host.service.randomSecret())
-            return (.create(name: name, secret.hashes, rights), secret)
+            let (name, rights, given, seconds) = try TokenBody.token(body, hasName: true)
+            let secret: TokenSecret = given ?? TokenSecret(random: context.host.service.randomSecret())
+            // Only the dated command can take over a name, but older levels lack it.
+            let command: TokenCommand =
+                seconds > 0 || context.host.service.tokens.token(named: name)?.expiry != nil
+                ? .createDated(name: name, secret.hashes, rights, TokenCommand.Dating(seconds: seconds))
+                : .create(name: name, secret.hashes, rights)
+            return (command, given == nil ? secret : nil)
         case .beginRotation(let name):
             let secret = TokenSecret(random: context.host.service.randomSecret())
             return (.beginRotation(name: name, secret.hashes), secret)
@@ -104,7 +121,15 @@ struct OwnTokenHandler: RequestHandler {
         let requester = context.requester
         // In every mode, so that a token can be tried before it is enforced.
         guard requester.kind == .valid || requester.kind == .anonymous else { throw .unauthorized(requester) }
-        return .respond(.withMode(context) { $0.writeNameAndRights(of: requester.token) })
+        return .respond(
+            .withMode(context) { json in
+                json.writeNameAndRights(of: requester.token)
+                guard requester.isAdmin else { return }
+                json.object("node_credentials") { json in
+                    json.field("cluster_secrets", strings: context.host.clusterSecrets.map(\.fingerprint))
+                    json.field("root_token", context.host.authenticator.rootToken?.fingerprint)
+                }
+            })
     }
 }
 
@@ -124,5 +149,6 @@ extension JSONWriter {
         let rights: [Right] = token?.rights.all ?? []
         field("name", token?.name)
         field("allow", strings: rights.map(\.description))
+        if let expiry = token?.expiry { field("expires_in", expiry.seconds - min(expiry, WallClock.now).seconds) }
     }
 }

@@ -56,10 +56,10 @@ extension ChangeFeed {
     }
 
     private func checkAccessIfTokensChanged() {
-        let version = service.tokens.version
+        let generation = authenticator.refresh()
         // Waiting for a short queue keeps frequent token changes from piling up checks.
-        guard version != tokenVersion, scheduler.jobs.count < subscriptions.count else { return }
-        tokenVersion = version
+        guard generation != checkedGeneration, scheduler.jobs.count < subscriptions.count else { return }
+        checkedGeneration = generation
         for case let subscription? in subscriptions { enqueue(.checkAccess(subscription)) }
     }
 

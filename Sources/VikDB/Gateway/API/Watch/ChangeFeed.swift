@@ -55,7 +55,8 @@ final class ChangeFeed {
     var now: GatewayInstant = .start
     private var isClosed = false
     /// The version of the tokens when all watchers were last checked.
-    var tokenVersion: LogIndex = 0
+    var checkedGeneration: Authenticator.Generation
+    let authenticator: Authenticator
 
     /// By connection slot.
     var subscriptions: [Subscription?] = []
@@ -77,7 +78,12 @@ final class ChangeFeed {
     var node = ServingNode()
     var confirmation = FeedConfirmation()
 
-    init(eventLoop: any EventLoop, service: any KeyValueService, budget: WatcherBudget, _ options: GatewayOptions) {
+    init(
+        eventLoop: any EventLoop, service: any KeyValueService, authenticator: Authenticator, budget: WatcherBudget,
+        _ options: GatewayOptions
+    ) {
+        self.authenticator = authenticator
+        checkedGeneration = authenticator.refresh()
         self.eventLoop = eventLoop
         self.service = service
         cutoffs = service.cutoffs

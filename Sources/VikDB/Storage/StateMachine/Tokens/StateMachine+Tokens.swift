@@ -7,9 +7,10 @@ extension StateMachine {
         -> EntryUpdate
     {
         var evaluation = try beginEvaluation(in: view, &state)
-        if case .delete(let name) = command, evaluation.level >= .history, let token = tokens.token(named: name) {
+        for token in tokens.removed(by: command) {
             // History still shows the name as the author of earlier versions.
-            evaluation.set(.deletedToken(token.id), Array(name.utf8))
+            if evaluation.level >= .history { evaluation.set(.deletedToken(token.id), Array(token.name.utf8)) }
+            if token.name != command.name { evaluation.set(.token(token.name), nil) }
         }
         let outcome = tokens.apply(command, at: evaluation.index, level: evaluation.level)
         if outcome == .done, let name = command.name { evaluation.set(.token(name), tokens.token(named: name)?.bytes) }

@@ -17,6 +17,15 @@ package final class TokenRegistry: Sendable {
     package var current: TokenTable { table.withLock(\.self) }
     package var count: Int { table.withLock { $0.count } }
 
+    package var hasPermanentAdmin: Bool { table.withLock { $0.hasPermanentAdmin } }
+
+    /// The tokens that a command removes.
+    func removed(by command: TokenCommand) -> [Token] {
+        table.withLock { table in
+            if case .delete(let name) = command { table[name].map { [$0] } ?? [] } else { table.displaced(by: command) }
+        }
+    }
+
     package func token(named name: String) -> Token? { table.withLock { $0[name] } }
     package func name(of id: TokenID) -> String? { table.withLock { $0.name(of: id) } }
 
@@ -29,6 +38,7 @@ package final class TokenRegistry: Sendable {
         table.withLock { table in
             defer { newestVersion.store(index, ordering: .releasing) }
             let before = command.name.flatMap { table[$0] }
+            for expired in table.displaced(by: command) { usage.keep([], of: expired.id) }
             let outcome = table.apply(command, at: index, level: level)
             if let before { usage.keep(table[before.name]?.secrets ?? [], of: before.id) }
             return outcome

@@ -720,6 +720,10 @@ paths:
         - $ref: "#/components/parameters/Forward"
         - $ref: "#/components/parameters/IdempotencyKey"
         - $ref: "#/components/parameters/IdempotencySince"
+        - name: Vik-Max-Bytes
+          in: header
+          description: In a transaction without writes, the values beyond this many bytes in total are `omitted`.
+          schema: {type: integer, minimum: 0}
       requestBody:
         required: true
         content:

@@ -154,9 +154,9 @@ func hostField(endpoint string) string {
 	return strings.TrimSuffix(address, ":"+defaultPorts[scheme])
 }
 
-func indexOf[T comparable](items []T, wanted T) int {
-	for position, item := range items {
-		if item == wanted {
+func indexOf(texts []string, wanted string) int {
+	for position, text := range texts {
+		if text == wanted {
 			return position
 		}
 	}

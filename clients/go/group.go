@@ -26,6 +26,7 @@ type groupKind struct {
 	target, opening string
 	maxMembers      int
 	isWrite         bool
+	header          http.Header
 	appendElement   func(body []byte, k *call) []byte
 	// It handles a response with status 200, and leaves out the members for which that has no result.
 	deliver func(g *group, r *reply) error
@@ -34,6 +35,8 @@ type groupKind struct {
 var (
 	groupedGets = &groupKind{
 		target: "/kv/txn", opening: `{"then":[`, maxMembers: 128, appendElement: appendGet, deliver: deliverGets,
+		// The group's callers wait for its whole response, so large values travel alone.
+		header: http.Header{"Vik-Max-Bytes": {strconv.Itoa(256 << 10)}},
 	}
 	groupedWrites = &groupKind{
 		target: "/kv/multi", opening: `{"requests":[`, maxMembers: 256, isWrite: true, appendElement: appendWrite,
@@ -128,7 +131,7 @@ func (m *member) leave() (a *attempt, wasSent, hasLeft bool) {
 // send makes the exchange, and then releases the lane unless that is nil.
 func (g *group) send(l *lane) {
 	if l != nil {
-		defer g.grouper.release(l)
+		defer g.grouper.releaseOnceQuiet(l)
 		defer g.asleep.Wait()
 	}
 	ctx, cancel := context.WithCancel(context.Background())
@@ -162,7 +165,8 @@ func (g *group) send(l *lane) {
 func (g *group) begin(cancel context.CancelFunc) *attempt {
 	client, kind := g.grouper.client, g.key.kind
 	r := &request{
-		method: http.MethodPost, target: kind.target, isWrite: kind.isWrite, isStream: kind.isWrite, pool: client.calls,
+		method: http.MethodPost, target: kind.target, header: kind.header, isWrite: kind.isWrite, isStream: kind.isWrite,
+		pool: client.calls,
 	}
 	a := client.newAttempt(r, g.route, g.key.token, g.key.isForwarded, g.encode(g.members, g.bytes))
 	a.silence, a.deadline, a.onConnection = g.key.silence, g.deadline, g.seal
@@ -245,6 +249,8 @@ func (r *reply) rejectsGroup() bool {
 	case http.StatusBadRequest, http.StatusForbidden, http.StatusNotFound, http.StatusMethodNotAllowed,
 		http.StatusRequestEntityTooLarge:
 		return true
+	case http.StatusUnauthorized:
+		return r.Code != "unauthorized"
 	}
 	return false
 }
@@ -262,6 +268,7 @@ func deliverGets(g *group, r *reply) error {
 	for position, result := range r.Results {
 		switch {
 		case result.Omitted:
+			g.grouper.exclude(g.members[position].call.key)
 		case result.Value == nil:
 			g.finish(position, &reply{
 				Success: new(bool), status: http.StatusNotFound, Code: "key_not_found", Error: "key not found",
@@ -300,6 +307,7 @@ type resultLine struct {
 
 func deliverWrites(g *group, r *reply) error {
 	defer r.stream.Close()
+	r.stream.deadline = g.deadline
 	lines := json.NewDecoder(io.LimitReader(r.stream, int64(maxResponseBytes)))
 	var line resultLine
 	for count := 0; ; count++ {

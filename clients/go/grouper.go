@@ -8,18 +8,16 @@ import (
 )
 
 const (
-	// With a second lane, calls that only happen to overlap do not wait. A group takes both, so that the next is large.
-	laneCount int = 2
-	// An older exchange no longer holds its lane, so a distant or slow node costs no second round trip.
+	// An older group no longer holds its lane, so a distant or slow node costs no second round trip.
 	laneTime time.Duration = 10 * time.Millisecond
 	// How long calls go alone after a node or proxy has rejected a group of their kind.
 	ungroupedTime time.Duration = time.Minute
-	// How long, and for how many folders, gets go alone after one was denied.
-	denialTime       time.Duration = 10 * time.Second
-	maxDeniedFolders int           = 64
+	// How long, and for how many folders, gets go alone after one has broken up a group.
+	exclusionTime      time.Duration = 10 * time.Second
+	maxExcludedFolders int           = 64
 	// Further calls wait for a place. Each write that has one uses a slot, of which the cluster stores a limited number.
 	maxGroupedCalls int = 1024
-	// How often the callers that have just been answered may run before the next group leaves.
+	// How often other callers may run before a group leaves.
 	maxYields int = 8
 )
 
@@ -32,20 +30,14 @@ type queueKey struct {
 	silence     time.Duration
 }
 
-// callQueue exists while an exchange holds one of its lanes.
-type callQueue struct {
-	key queueKey
-	// Oldest first.
-	lanes []*lane
-	// The calls that wait; nil if there are none.
-	next  *group
-	timer *time.Timer
-}
-
+// lane is the newest exchange of a queue, and the calls that wait behind it.
 type lane struct {
-	queue   *callQueue
+	key     queueKey
 	takenAt time.Time
 	isGroup bool
+	// They are nil if no call waits.
+	next  *group
+	timer *time.Timer
 }
 
 // grouper decides which calls travel together. docs/client-rules.md has the rules.
@@ -54,16 +46,16 @@ type grouper struct {
 	places chan struct{}
 
 	// It also guards the members of all groups.
-	mutex          sync.Mutex
-	queues         map[queueKey]*callQueue
-	ungroupedUntil map[*groupKind]time.Time
-	deniedFolders  map[string]bool
-	deniedUntil    time.Time
+	mutex           sync.Mutex
+	lanes           map[queueKey]*lane
+	ungroupedUntil  map[*groupKind]time.Time
+	excludedFolders map[string]bool
+	excludedUntil   time.Time
 }
 
 func newGrouper(client *Client) *grouper {
 	return &grouper{
-		client: client, places: make(chan struct{}, maxGroupedCalls), queues: map[queueKey]*callQueue{},
+		client: client, places: make(chan struct{}, maxGroupedCalls), lanes: map[queueKey]*lane{},
 		ungroupedUntil: map[*groupKind]time.Time{},
 	}
 }
@@ -75,10 +67,10 @@ func (g *grouper) accepts(r *request) bool {
 	if until, exists := g.ungroupedUntil[r.groupKind]; exists && time.Now().Before(until) {
 		return false
 	}
-	if len(g.deniedFolders) > 0 && time.Now().After(g.deniedUntil) {
-		g.deniedFolders = nil
+	if len(g.excludedFolders) > 0 && time.Now().After(g.excludedUntil) {
+		g.excludedFolders = nil
 	}
-	return r.isWrite || len(g.deniedFolders) < maxDeniedFolders && !g.deniedFolders[folderOf(r.key)]
+	return r.isWrite || len(g.excludedFolders) < maxExcludedFolders && !g.excludedFolders[folderOf(r.key)]
 }
 
 func (g *grouper) noteRejection(kind *groupKind) {
@@ -87,15 +79,15 @@ func (g *grouper) noteRejection(kind *groupKind) {
 	g.ungroupedUntil[kind] = time.Now().Add(ungroupedTime)
 }
 
-// noteDenial is for a get. One key that may not be read fails a whole group, and rights usually follow folders.
-func (g *grouper) noteDenial(key string) {
+// exclude is for a get that was denied or omitted. Both break up a group, and rights and sizes usually follow folders.
+func (g *grouper) exclude(key string) {
 	g.mutex.Lock()
 	defer g.mutex.Unlock()
-	if len(g.deniedFolders) == 0 {
-		g.deniedFolders, g.deniedUntil = map[string]bool{}, time.Now().Add(denialTime)
+	if len(g.excludedFolders) == 0 {
+		g.excludedFolders, g.excludedUntil = map[string]bool{}, time.Now().Add(exclusionTime)
 	}
-	if len(g.deniedFolders) < maxDeniedFolders {
-		g.deniedFolders[folderOf(key)] = true
+	if len(g.excludedFolders) < maxExcludedFolders {
+		g.excludedFolders[folderOf(key)] = true
 	}
 }
 
@@ -105,88 +97,67 @@ func folderOf(key string) string { return key[:strings.LastIndexByte(key, '/')+1
 func (g *grouper) enter(key queueKey, k *call, now time.Time) (*lane, *member) {
 	g.mutex.Lock()
 	defer g.mutex.Unlock()
-	q := g.queues[key]
-	if q == nil {
-		q = &callQueue{key: key}
-		g.queues[key] = q
+	l := g.lanes[key]
+	if l == nil || l.next == nil && now.Sub(l.takenAt) >= laneTime {
+		return g.takeLane(key, false), nil
 	}
-	if q.next == nil {
-		if !q.hasFreeLane() && now.Sub(q.lanes[0].takenAt) >= laneTime {
-			q.lanes = q.lanes[1:]
+	if l.next == nil {
+		l.next = &group{grouper: g, key: key, route: k.route}
+		l.timer = time.AfterFunc(laneTime-now.Sub(l.takenAt), func() { g.release(l) })
+		// Calls that begin together must not take a round trip longer than the first of them.
+		if !l.isGroup {
+			go g.releaseOnceQuiet(l)
 		}
-		if q.hasFreeLane() {
-			return q.takeLane(false), nil
-		}
-		oldest := q.lanes[0]
-		q.next = &group{grouper: g, key: key, route: k.route}
-		q.timer = time.AfterFunc(laneTime-now.Sub(oldest.takenAt), func() { g.passOn(oldest) })
 	}
-	m := q.next.add(k, now)
-	if q.next.isFull() {
-		go q.takeNext().send(nil)
+	m := l.next.add(k, now)
+	if l.next.isFull() {
+		go l.takeNext().send(nil)
 	}
 	return nil, m
 }
 
-// release is for the end of an exchange. If calls wait, those that were just answered get a moment to join them.
-// Otherwise the same callers would take turns for ever, and each would need two round trips.
+// releaseOnceQuiet first lets the goroutines run that are about to call, so that they can join those that wait.
+func (g *grouper) releaseOnceQuiet(l *lane) {
+	for yields, before, count := 0, -2, -1; yields < maxYields && count != before; yields++ {
+		runtime.Gosched()
+		before, count = count, g.waitingCount(l)
+	}
+	g.release(l)
+}
+
+// release gives the lane to the calls that wait. It does nothing if that has happened already.
 func (g *grouper) release(l *lane) {
-	if !l.isGroup && g.waitingCount(l.queue) == 0 {
-		g.passOn(l)
-		return
-	}
-	go func() {
-		for yields, before, count := 0, -2, -1; yields < maxYields && count != before; yields++ {
-			runtime.Gosched()
-			before, count = count, g.waitingCount(l.queue)
-		}
-		g.passOn(l)
-	}()
-}
-
-// passOn gives the lane to the calls that wait. It does nothing if that has happened already.
-func (g *grouper) passOn(l *lane) {
 	g.mutex.Lock()
 	defer g.mutex.Unlock()
-	q := l.queue
-	position := indexOf(q.lanes, l)
-	if position < 0 {
-		return
-	}
-	q.lanes = append(q.lanes[:position], q.lanes[position+1:]...)
 	switch {
-	case q.next != nil && len(q.next.members) == 1 && q.next.remaining == 1:
-		q.takeNext().members[0].finish(outcome{lane: q.takeLane(false)})
-	case q.next != nil:
-		q.lanes = nil
-		go q.takeNext().send(q.takeLane(true))
-	case len(q.lanes) == 0:
-		delete(g.queues, q.key)
+	case g.lanes[l.key] != l:
+	case l.next == nil:
+		delete(g.lanes, l.key)
+	case len(l.next.members) == 1 && l.next.remaining == 1:
+		l.takeNext().members[0].finish(outcome{lane: g.takeLane(l.key, false)})
+	default:
+		go l.takeNext().send(g.takeLane(l.key, true))
 	}
 }
 
-func (g *grouper) waitingCount(q *callQueue) int {
+func (g *grouper) waitingCount(l *lane) int {
 	g.mutex.Lock()
 	defer g.mutex.Unlock()
-	if q.next == nil {
+	if l.next == nil {
 		return 0
 	}
-	return len(q.next.members)
+	return len(l.next.members)
 }
 
-func (q *callQueue) hasFreeLane() bool {
-	return len(q.lanes) == 0 || len(q.lanes) < laneCount && !q.lanes[0].isGroup
-}
-
-func (q *callQueue) takeLane(isGroup bool) *lane {
-	l := &lane{queue: q, takenAt: time.Now(), isGroup: isGroup}
-	q.lanes = append(q.lanes, l)
+func (g *grouper) takeLane(key queueKey, isGroup bool) *lane {
+	l := &lane{key: key, takenAt: time.Now(), isGroup: isGroup}
+	g.lanes[key] = l
 	return l
 }
 
-func (q *callQueue) takeNext() *group {
-	next := q.next
-	q.next = nil
-	q.timer.Stop()
+func (l *lane) takeNext() *group {
+	next := l.next
+	l.next = nil
+	l.timer.Stop()
 	return next
 }

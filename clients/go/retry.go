@@ -189,7 +189,7 @@ func (k *call) try(ctx context.Context) (*reply, error) {
 		k.client.token.noteAccepted(token)
 	}
 	if reply.Code == "forbidden" && k.groupKind == groupedGets && k.client.grouper != nil {
-		k.client.grouper.noteDenial(k.key)
+		k.client.grouper.exclude(k.key)
 	}
 	isDenied := reply.status == http.StatusUnauthorized || reply.status == http.StatusForbidden
 	switch {

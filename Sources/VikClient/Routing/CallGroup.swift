@@ -7,10 +7,10 @@ struct CallGroup: Sendable {
     /// A larger call goes alone.
     static let maxMemberBytes: Int = 4 << 10
     private static let maxBytes: Int = 1 << 20
+    /// The callers of a group of gets wait for its whole response, so large values travel alone.
+    private static let maxValueBytes: Int = 256 << 10
     private static let maxGets: Int = 128
     private static let maxWrites: Int = 256
-    /// After these, the calls may fare better alone, as with an older node or a strict proxy.
-    private static let rejections: [Int] = [400, 403, 404, 405, 413]
     private static let missingKey = ByteBuffer(
         staticString: #"{"success":false,"error":"key not found","code":"key_not_found"}"#)
 
@@ -36,7 +36,11 @@ struct CallGroup: Sendable {
             members.lazy.filter { !$0.needsTimer }.map(\.deadline).min() ?? start + key.silence * 2
         var request = APIRequest(.post, key.isWrite ? "/kv/multi" : "/kv/txn")
         request.isWrite = key.isWrite
-        if key.isWrite { request = request.routed(forwarded: key.route.forwards) }
+        if key.isWrite {
+            request = request.routed(forwarded: key.route.forwards)
+        } else {
+            request.fields = [("Vik-Max-Bytes", "\(Self.maxValueBytes)")]
+        }
         let call = RequestCall(
             request, spareKey: nil, endpointCount: 1, first: 0, during: start...max(start, deadline), isStrict: true,
             silence: key.silence, maxAttempt: key.silence)
@@ -78,8 +82,11 @@ struct CallGroup: Sendable {
             results.count == sent.count
         {
             pool.facts.markReached()
-            for (member, result) in zip(sent, results) { member.finish(outcome(result, in: response)) }
-        } else if response.status == 200 || response.isCompressed || Self.rejections.contains(response.status) {
+            for (member, result) in zip(sent, results) {
+                if result.fields.isOmitted { pool.grouper.exclude(member.request) }
+                member.finish(outcome(result, in: response))
+            }
+        } else if response.status == 200 || response.isCompressed || Self.isRejection(response) {
             // The lone gets will find the key that is denied.
             if key.isWrite || response.rejection?.code != "forbidden" {
                 pool.grouper.noteRejection(ofWrites: key.isWrite)
@@ -88,6 +95,12 @@ struct CallGroup: Sendable {
         } else {
             for member in sent { member.finish(.responded(response)) }
         }
+    }
+
+    /// Whether the calls may fare better alone, as with an older node or a strict proxy.
+    private static func isRejection(_ response: APIResponse) -> Bool {
+        if response.status == 401 { return response.rejection?.code != "unauthorized" }
+        return [400, 403, 404, 405, 413].contains(response.status)
     }
 
     // MARK: Gets

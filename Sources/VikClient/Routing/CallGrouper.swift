@@ -32,18 +32,13 @@ final class CallGrouper: Sendable {
         fileprivate let isGroup: Bool
     }
 
-    /// It exists while an exchange holds one of its lanes.
+    /// It exists while an exchange holds its lane.
     private struct Queue {
         let key: QueueKey
-        /// Oldest first.
-        var lanes: [Lane] = []
+        var lane: Lane
         var waiting: [GroupMember] = []
         var bytes: Int = 0
         var timer: Scheduled<Void>?
-
-        /// With a second lane, calls that only happen to overlap do not wait. A group takes both, so that the next is
-        /// large.
-        var hasFreeLane: Bool { lanes.isEmpty || (lanes.count == 1 && !lanes[0].isGroup) }
 
         mutating func takeWaiting() -> [GroupMember] {
             timer.take()?.cancel()
@@ -57,28 +52,25 @@ final class CallGrouper: Sendable {
         var laneCount: Int = 0
         var getsUngroupedUntil: Instant?
         var writesUngroupedUntil: Instant?
-        var deniedFolders: Set<Data> = []
-        var deniedUntil: Instant = .now
+        var excludedFolders: Set<Data> = []
+        var excludedUntil: Instant = .now
 
-        mutating func takeLane(ofQueue index: Int, isGroup: Bool, at now: Instant) -> Lane {
+        mutating func makeLane(isGroup: Bool, at now: Instant) -> Lane {
             laneCount += 1
-            let lane = Lane(number: laneCount, takenAt: now, isGroup: isGroup)
-            if isGroup { queues[index].lanes.removeAll(keepingCapacity: true) }
-            queues[index].lanes.append(lane)
-            return lane
+            return Lane(number: laneCount, takenAt: now, isGroup: isGroup)
         }
 
-        func queue(of lane: Lane) -> Int? { queues.firstIndex { $0.lanes.contains(lane) } }
+        func queue(of lane: Lane) -> Int? { queues.firstIndex { $0.lane == lane } }
     }
 
-    /// An older exchange no longer holds its lane, so a distant or slow node costs no second round trip.
+    /// An older group no longer holds its lane, so a distant or slow node costs no second round trip.
     private static let laneTime: Duration = .milliseconds(10)
     /// How long calls go alone after a node or proxy has rejected a group of their kind.
     private static let ungroupedTime: Duration = .seconds(60)
-    /// How long, and for how many folders, gets go alone after one was denied.
-    private static let denialTime: Duration = .seconds(10)
-    private static let maxDeniedFolders: Int = 64
-    /// How often the callers that have just been answered may run before the next group leaves.
+    /// How long, and for how many folders, gets go alone after one has broken up a group.
+    private static let exclusionTime: Duration = .seconds(10)
+    private static let maxExcludedFolders: Int = 64
+    /// How often other callers may run before a group leaves.
     private static let maxYields: Int = 8
 
     private let state = Mutex(State())
@@ -93,9 +85,9 @@ final class CallGrouper: Sendable {
             if let end = request.isWrite ? state.writesUngroupedUntil : state.getsUngroupedUntil, .now < end {
                 return false
             }
-            guard !state.deniedFolders.isEmpty, case .get(let key) = grouping else { return true }
-            if state.deniedUntil <= .now { state.deniedFolders = [] }
-            return state.deniedFolders.count < Self.maxDeniedFolders && !state.deniedFolders.contains(key.folder)
+            guard !state.excludedFolders.isEmpty, case .get(let key) = grouping else { return true }
+            if state.excludedUntil <= .now { state.excludedFolders = [] }
+            return state.excludedFolders.count < Self.maxExcludedFolders && !state.excludedFolders.contains(key.folder)
         }
     }
 
@@ -104,12 +96,12 @@ final class CallGrouper: Sendable {
         state.withLock { if ofWrites { $0.writesUngroupedUntil = end } else { $0.getsUngroupedUntil = end } }
     }
 
-    /// One key that may not be read fails a whole group of gets, and rights usually follow folders.
-    func noteDenial(of request: APIRequest) {
+    /// For a get that was denied or omitted. Both break up a group, and rights and sizes usually follow folders.
+    func exclude(_ request: APIRequest) {
         guard case .get(let key) = request.grouping else { return }
         state.withLock { state in
-            if state.deniedFolders.isEmpty { state.deniedUntil = .now + Self.denialTime }
-            if state.deniedFolders.count < Self.maxDeniedFolders { state.deniedFolders.insert(key.folder) }
+            if state.excludedFolders.isEmpty { state.excludedUntil = .now + Self.exclusionTime }
+            if state.excludedFolders.count < Self.maxExcludedFolders { state.excludedFolders.insert(key.folder) }
         }
     }
 
@@ -119,16 +111,17 @@ final class CallGrouper: Sendable {
     func join(_ member: GroupMember, _ key: QueueKey, at now: Instant, _ pool: RouterPool) async -> GroupMember.Outcome
     {
         let free: Lane? = state.withLock { state in
-            let index: Int = state.queues.firstIndex { $0.key == key } ?? state.queues.count
-            if index == state.queues.count { state.queues.append(Queue(key: key)) }
-            if state.queues[index].waiting.isEmpty {
-                if !state.queues[index].hasFreeLane, now - state.queues[index].lanes[0].takenAt >= Self.laneTime {
-                    state.queues[index].lanes.removeFirst()
+            if let index = state.queues.firstIndex(where: { $0.key == key }) {
+                guard state.queues[index].waiting.isEmpty, now - state.queues[index].lane.takenAt >= Self.laneTime
+                else {
+                    add(member, to: &state.queues[index], at: now, pool)
+                    return nil
                 }
-                if state.queues[index].hasFreeLane { return state.takeLane(ofQueue: index, isGroup: false, at: now) }
+                state.queues.remove(at: index)
             }
-            add(member, to: &state.queues[index], at: now, pool)
-            return nil
+            let lane: Lane = state.makeLane(isGroup: false, at: now)
+            state.queues.append(Queue(key: key, lane: lane))
+            return lane
         }
         if let free { return .alone(free, wasSent: false) }
         return await member.outcome(on: pool.dialer.group, from: key.target)
@@ -136,9 +129,14 @@ final class CallGrouper: Sendable {
 
     private func add(_ member: GroupMember, to queue: inout Queue, at now: Instant, _ pool: RouterPool) {
         if queue.waiting.isEmpty {
-            let oldest: Lane = queue.lanes[0]
-            let rest = TimeAmount(oldest.takenAt + Self.laneTime - now)
-            queue.timer = pool.dialer.group.any().scheduleTask(in: rest) { self.passOn(oldest, pool) }
+            let lane: Lane = queue.lane
+            if lane.isGroup {
+                let rest = TimeAmount(lane.takenAt + Self.laneTime - now)
+                queue.timer = pool.dialer.group.any().scheduleTask(in: rest) { self.release(lane, pool) }
+            } else {
+                // Calls that begin together must not take a round trip longer than the first of them.
+                Task.detached { await self.releaseOnceQuiet(lane, pool) }
+            }
         }
         queue.waiting.append(member)
         queue.bytes += member.bytes
@@ -149,14 +147,7 @@ final class CallGrouper: Sendable {
         Task.detached { await group.send() }
     }
 
-    /// Call this at the end of a lone exchange.
-    func release(_ lane: Lane, _ pool: RouterPool) {
-        guard waitingCount(behind: lane) > 0 else { return passOn(lane, pool) }
-        Task.detached { await self.releaseOnceQuiet(lane, pool) }
-    }
-
-    /// The callers that were just answered get a moment to join those that wait. Otherwise the same callers would take
-    /// turns for ever, and each would need two round trips.
+    /// First lets the tasks run that are about to call, so that they can join those that wait.
     private func releaseOnceQuiet(_ lane: Lane, _ pool: RouterPool) async {
         var before: Int = -1
         for _ in 0..<Self.maxYields {
@@ -164,7 +155,7 @@ final class CallGrouper: Sendable {
             let count: Int = waitingCount(behind: lane)
             if count == exchange(&before, with: count) { break }
         }
-        passOn(lane, pool)
+        release(lane, pool)
     }
 
     private func waitingCount(behind lane: Lane) -> Int {
@@ -172,22 +163,21 @@ final class CallGrouper: Sendable {
     }
 
     /// Gives the lane to the calls that wait. It does nothing if that has happened already.
-    private func passOn(_ lane: Lane, _ pool: RouterPool) {
+    func release(_ lane: Lane, _ pool: RouterPool) {
         let next: (members: [GroupMember], key: QueueKey, lane: Lane)? = state.withLock { state in
             guard let index = state.queue(of: lane) else { return nil }
-            state.queues[index].lanes.removeAll { $0 == lane }
             let members: [GroupMember] = state.queues[index].takeWaiting()
             guard !members.isEmpty else {
-                if state.queues[index].lanes.isEmpty { state.queues.remove(at: index) }
+                state.queues.remove(at: index)
                 return nil
             }
-            return (
-                members, state.queues[index].key, state.takeLane(ofQueue: index, isGroup: members.count > 1, at: .now)
-            )
+            let next: Lane = state.makeLane(isGroup: members.count > 1, at: .now)
+            state.queues[index].lane = next
+            return (members, state.queues[index].key, next)
         }
         guard let (members, key, lane) = next else { return }
         guard lane.isGroup else {
-            if !members[0].finish(.alone(lane, wasSent: false)) { passOn(lane, pool) }
+            if !members[0].finish(.alone(lane, wasSent: false)) { release(lane, pool) }
             return
         }
         Task.detached {

@@ -259,7 +259,7 @@ struct RequestRouter: Sendable {
             pool.giveBack(carrier: carrier)
         }
         let result = try await carrier.exchangeAlone(with: target, &call)
-        if case .success(let response) = result, response.status == 403 { pool.grouper.noteDenial(of: call.request) }
+        if case .success(let response) = result, response.status == 403 { pool.grouper.exclude(call.request) }
         return result
     }
 

@@ -22,7 +22,7 @@ import VikWire
     }
 
     @Test func aTokenWorksUntilItExpiresAndKeepsItsName() throws {
-        try TokenNode.run { node in
+        try TokenNode.run { node throws in
             let token = try Self.token(try Self.create("ci", "write:", ttl: 3_600, node))
             #expect(try node.status("PUT", "/raw/k", "1", as: token) == 200)
             #expect((3_000...3_601).contains(try Self.timeLeft(of: "ci", node) ?? 0))
@@ -34,7 +34,7 @@ import VikWire
 
     /// The leader's clock is years behind, so that the token has expired for the node that checks it.
     @Test func theLeaderSetsTheDateAndAnExpiredTokenIsToldSo() throws {
-        try TokenNode.run(configure: { $0.wallClock = { UnixTime(seconds: 1_700_000_000) } }) { node in
+        try TokenNode.run(configure: { $0.wallClock = { UnixTime(seconds: 1_700_000_000) } }) { node throws in
             let token = try Self.token(try Self.create("ci", "write:", ttl: 3_600, node))
             let answer = try node.send("PUT", "/raw/k", "1", as: token)
             #expect((answer.status, answer.error) == (401, #"token "ci" has expired; ask an admin for a new one"#))
@@ -44,7 +44,7 @@ import VikWire
     }
 
     @Test(.tags(.realTime)) func expiryEndsAnIdleWatchLeavesLeasesAndFreesTheName() throws {
-        try TokenNode.run { node in
+        try TokenNode.run { node throws in
             let token = try Self.token(try Self.create("ci", "read:", ttl: 3, node))
             let lease = try node.grant(as: token)
             let watch = node.node.watch("?prefix=a/", headers: ["Authorization: Bearer " + token])
@@ -62,7 +62,7 @@ import VikWire
     }
 
     @Test func aTokenThatExpiresNeverBecomesTheLastAdminToken() throws {
-        try TokenNode.run { node in
+        try TokenNode.run { node throws in
             let brief = try Self.token(try Self.create("brief", "admin", ttl: 3_600, node))
             #expect(try node.status("DELETE", "/auth/tokens/admin", as: brief) == 409)
             #expect(try node.status("PUT", "/auth/tokens/admin", #"{"allow":["metrics"]}"#, as: brief) == 409)
@@ -76,7 +76,7 @@ import VikWire
     }
 
     @Test func onlyAnAdminSeesTheFingerprintsOfTheNodesCredentials() throws {
-        try TokenNode.run { node in
+        try TokenNode.run { node throws in
             #expect(try node.send("GET", "/auth/self", as: node.admin).text.contains(#""root_token":""#))
             #expect(try !node.send("GET", "/auth/self", as: node.create("app")).text.contains("node_credentials"))
         }

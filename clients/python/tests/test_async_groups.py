@@ -62,6 +62,18 @@ async def test_a_lone_call_is_an_ordinary_request(proxy, key):
     assert paths(proxy) == [f"/raw/{key}"] * 6
 
 
+async def test_calls_that_begin_together_do_not_wait_for_the_response_to_the_first(cluster, fake_node, key):
+    def relay_once_both_have_come(request):
+        both.wait(PATIENCE / 2)
+        return relay(request, leader)
+
+    leader, both = cluster.leader().url, threading.Barrier(2)
+    node = fake_node(relay_once_both_have_come)
+    async with connect(node) as db:
+        assert await asyncio.gather(*(db.get(key) for _ in range(3))) == [None] * 3
+    assert sorted(paths(node)) == ["/kv/txn", f"/raw/{key}"]
+
+
 async def test_a_grouped_get_equals_a_lone_one_in_every_field(db, proxy, key):
     keys = [key + name for name in ("/plain", "/empty", "/ttl", "/lease", "/missing", "/not utf-8 \udcff")]
     db.put(keys[0], b"\x00\xff")
@@ -247,7 +259,7 @@ async def test_a_get_whose_result_is_omitted_goes_alone(fake_node):
 
 @pytest.mark.parametrize("folders, is_grouped", [(1, True), (64, False)])
 async def test_denied_gets_break_up_only_one_group(fake_node, monkeypatch, folders, is_grouped):
-    monkeypatch.setattr(_groups, "DENIAL_TIME", 4 * PATIENCE)
+    monkeypatch.setattr(_groups, "EXCLUSION_TIME", 4 * PATIENCE)
 
     def respond(request):
         if "denied" in request.path or base64.b64encode(b"denied") in request.body:

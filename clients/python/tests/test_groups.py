@@ -23,7 +23,6 @@ import vikdb
 
 TRIALS = 20
 CALLERS = 16
-MAX_LANES = 2
 LIFETIME = 3600
 
 
@@ -255,7 +254,7 @@ def test_gets_that_wait_together_travel_together_and_find_their_own_values(clien
         keys = new_keys()
         expected = store_own_values(db, keys)
         assert common_fields(together(client, proxy, calls_on(keys, "get:{}"))) == expected
-        return len(proxy.carrying(keys)) <= MAX_LANES + 1
+        return len(proxy.carrying(keys)) <= 3
 
     repeat_until_true(trial)
 
@@ -270,7 +269,7 @@ def test_writes_that_wait_together_travel_together_and_get_their_own_versions(cl
             entry = db.get(key)
             assert (entry.text, entry.version) == (value, int(version)) if value else entry is None
         assert len({proxy.attempts(key)[0] for key in keys}) == CALLERS
-        return len(proxy.carrying(keys)) <= MAX_LANES + 1
+        return len(proxy.carrying(keys)) <= 3
 
     repeat_until_true(trial)
 
@@ -326,9 +325,9 @@ def test_a_get_neither_joins_nor_waits_for_a_slow_group_that_has_left(client, pr
     repeat_until_true(trial)
 
 
-def test_slow_writes_do_not_hold_the_lanes(client, proxy):
+def test_slow_writes_do_not_hold_the_lane(client, proxy):
     def trial():
-        slow, others, is_over = new_keys(MAX_LANES), new_keys(), threading.Event()
+        slow, others, is_over = new_keys(2), new_keys(), threading.Event()
 
         def hold_the_slow_ones(exchange):
             if exchange.keys[0] in slow:
@@ -386,9 +385,10 @@ def test_a_grouped_get_has_every_field_of_a_lone_one(client, proxy, db):
 
 def test_a_get_whose_value_is_omitted_goes_alone(start, proxy, db):
     def trial():
-        keys = new_keys(8)
-        expected = [f"{db.put(key, key[-1] * 900_000)} 900000={key[-1] * 16} 0 never" for key in keys]
+        keys = new_keys(8, folder=f"{uuid.uuid4().hex}/")
+        expected = [f"{db.put(key, key[-1] * 200_000)} 200000={key[-1] * 16} 0 never" for key in keys]
         assert common_fields(together(client, proxy, calls_on(keys, "get:{}"))) == expected
+        assert all(len(group.response.body) < 400_000 for group in proxy.groups(keys) if group.response)
         return any(group.response and b'"omitted"' in group.response.body for group in proxy.groups(keys))
 
     client = start([proxy.url], detects_races=False)
@@ -482,7 +482,8 @@ REJECTIONS = {
     "node-400": rejection(400, "bad_request"),
     "node-405": rejection(405, "method_not_allowed"),
     **{
-        f"proxy-{status}": Response(status, b"<h1>No</h1>", {"Content-Type": "text/html"}) for status in (403, 404, 413)
+        f"proxy-{status}": Response(status, b"<h1>No</h1>", {"Content-Type": "text/html"})
+        for status in (401, 403, 404, 413)
     },
 }
 
@@ -535,6 +536,28 @@ def test_writes_whose_group_is_never_answered_have_an_unknown_outcome(start, pro
     proxy.serve = Exchange.hang_up
     client = start([proxy.url], timeout=0.3)
     repeat_until_true(trial)
+
+
+def test_the_timeout_ends_a_group_whose_response_only_trickles(start, proxy):
+    def trickle(exchange):
+        response = exchange.relay()
+        if not exchange.is_group:
+            return exchange.send(response)
+        exchange.begin(response)
+        while not is_over.wait(0.02):
+            exchange.write(b" ")
+
+    def trial():
+        begin(client, calls := calls_on(keys := new_keys(), "add:{}"))
+        finish(client, calls)
+        return proxy.groups(keys)
+
+    proxy.serve, is_over = trickle, threading.Event()
+    client = start([proxy.url], timeout=0.5)
+    try:
+        repeat_until_true(trial)
+    finally:
+        is_over.set()
 
 
 # The lines of a response

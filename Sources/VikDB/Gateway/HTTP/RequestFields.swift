@@ -28,6 +28,8 @@ package struct RequestFields: Equatable {
     var acceptsJSON: Bool = false
     /// Whether one of etcd's clients wants its watch to end if the node has no leader.
     var requiresLeader: Bool = false
+    /// From `Vik-Max-Bytes`: a read-only transaction omits the values beyond this.
+    var maxReadBytes: Int?
     /// As the client wrote it.
     var host = ""
     /// Empty if it is given twice.
@@ -69,6 +71,7 @@ package struct RequestFields: Equatable {
                 if Self.asksForJSON(text) { acceptsJSON = true }
             case 13 where name.isEqualIgnoringCase("last-event-id"): lastEventID = String(copying: text)
             case 13 where name.isEqualIgnoringCase("authorization"): authorization = authorization == nil ? value : ""
+            case 13 where name.isEqualIgnoringCase("vik-max-bytes"): maxReadBytes = Self.length(text)
             case 7 where name.isEqualIgnoringCase("upgrade"):
                 asksUpgrade = true
             case 8 where name.isEqualIgnoringCase("if-match"): preconditions.noteMatch(text)

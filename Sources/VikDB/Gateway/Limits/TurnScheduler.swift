@@ -7,15 +7,22 @@ import VikService
 final class TurnScheduler {
     /// A request's body that is ready to be parsed.
     struct Body {
+        /// Each has its own queue, so that a flood of one kind does not hold up another.
+        fileprivate enum Kind: Int, CaseIterable {
+            /// A client's grouped gets are of this kind.
+            case small
+            case group
+            case bulk
+        }
+
         /// In bytes that take as long to parse.
         fileprivate let cost: Int
-        fileprivate let isBulk: Bool
+        fileprivate let kind: Kind
 
-        /// A group stands for many small requests. It takes longer than its size suggests, and must not wait behind
-        /// bulk work, because they would not. A client's grouped gets are below the size for that.
+        /// A group stands for many small requests, and takes longer than its size suggests.
         init(bytes: Int, isGroup: Bool) {
             cost = isGroup ? 4 * bytes : bytes
-            isBulk = !isGroup && bytes >= 64 << 10
+            kind = isGroup ? .group : bytes < 64 << 10 ? .small : .bulk
         }
     }
 
@@ -37,8 +44,7 @@ final class TurnScheduler {
     /// Each resumes a connection with pipelined requests.
     private var turns: CircularBuffer<() -> Void> = []
     private var deferred: [() -> Void] = []
-    private let bodies = BodyQueue()
-    private let bulkBodies = BodyQueue()
+    private let bodies: [BodyQueue] = Body.Kind.allCases.map { _ in BodyQueue() }
     private var isRoundDue: Bool = false
     /// Spent since the last round.
     private var busyTime: TimeAmount = .zero
@@ -76,10 +82,10 @@ final class TurnScheduler {
     }
 
     /// Whether a body may be parsed at once. Otherwise it must await its turn.
-    func admits(_ body: Body) -> Bool { (body.isBulk ? bulkBodies : bodies).admits(cost: body.cost) }
+    func admits(_ body: Body) -> Bool { bodies[body.kind.rawValue].admits(cost: body.cost) }
 
     func awaitTurn(for body: Body, of source: SourceAddress, _ parse: @escaping () -> Void) {
-        (body.isBulk ? bulkBodies : bodies).append(cost: body.cost, of: source, parse)
+        bodies[body.kind.rawValue].append(cost: body.cost, of: source, parse)
         scheduleRound()
     }
 
@@ -98,11 +104,10 @@ final class TurnScheduler {
             turn()
             if eventLoop.now - start >= Self.maxBusyTime { break }
         }
-        bodies.parseNext()
-        bulkBodies.parseNext()
+        for queue in bodies { queue.parseNext() }
         service.flush()
         isRoundDue = false
-        if !bodies.isEmpty || !bulkBodies.isEmpty { scheduleRound(after: Self.parsingPause) }
+        if !bodies.allSatisfy(\.isEmpty) { scheduleRound(after: Self.parsingPause) }
         if !turns.isEmpty || !deferred.isEmpty { scheduleRound() }
     }
 }

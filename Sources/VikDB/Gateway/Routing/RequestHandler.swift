@@ -127,6 +127,7 @@ final class RequestContext {
     let acceptsJSON: Bool
     let requiresLeader: Bool
     let lastEventID: String?
+    let maxReadBytes: Int?
     let authorization: String?
     /// See ``Dialect/acceptsSessions``.
     let acceptsSessions: Bool
@@ -153,6 +154,7 @@ final class RequestContext {
         acceptsJSON = fields.acceptsJSON
         requiresLeader = fields.requiresLeader
         lastEventID = fields.lastEventID
+        maxReadBytes = fields.maxReadBytes
         authorization = fields.authorization
         self.acceptsSessions = acceptsSessions
         self.mayBeForwarded = mayBeForwarded

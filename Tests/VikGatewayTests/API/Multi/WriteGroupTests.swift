@@ -76,7 +76,7 @@ import VikWire
         #"{"method":"PUT","path":"/kv/YQ==","idempotency_key":"","body":{"value":""}}"#,
         #"{"method":"PUT","path":"/kv/YQ==","idempotency_key":"k","body":{"value":"?"}}"#,
         #"{"method":"PUT","path":"/kv/YQ==","idempotency_key":"k"}"#, put("bbb", #","if_match":"7 7""#),
-        #"{"method":"GET","path":"/kv/YQ==","idempotency_key":"k"}"#,
+        put("bbb", #","if_match":null"#), #"{"method":"GET","path":"/kv/YQ==","idempotency_key":"k"}"#,
         #"{"method":"DELETE","path":"/kv/YQ==?forward=false","idempotency_key":"k"}"#,
         #"{"method":"DELETE","path":"/kv/range","idempotency_key":"k"}"#,
         #"{"method":"DELETE","path":"/lease/1","idempotency_key":"k"}"#,
@@ -226,12 +226,25 @@ import VikWire
         }
     }
 
-    @Test func aTransactionStillReadsMoreThanOneGetMay() throws {
+    @Test func groupedGetsDoNotWaitBehindGroupedWrites() throws {
+        try EmbeddedGateway.run { gateway in
+            gateway.service.hold()
+            let group = Self.request((0..<100).map { Self.put("k\(10_000 + $0)", bytes: 1_000) })
+            for _ in 0..<3 { try gateway.client().send(group) }
+            try gateway.client().send(Self.post("/kv/txn", Self.gets(128)))
+            #expect(gateway.service.heldCount == 101)
+        }
+    }
+
+    @Test func aTransactionReadsMoreThanOneGetMayUnlessItAsksForLess() throws {
         try TokenNode.run { node in
             let value = String(repeating: "v", count: 700_000)
             for number in 0..<3 { try node.send("PUT", "/raw/k\(number)", value, as: node.admin) }
             let results = try node.send("POST", "/kv/txn", Self.gets(3), as: node.admin).json["results"]
             #expect((results as? [[String: Any]])?.compactMap { $0["value"] }.count == 3)
+            let limited = try node.send(
+                "POST", "/kv/txn", Self.gets(3), as: node.admin, headers: ["Vik-Max-Bytes: 800000"])
+            #expect((limited.json["results"] as? [[String: Any]])?.map { $0["omitted"] != nil } == [false, true, true])
         }
     }
 }

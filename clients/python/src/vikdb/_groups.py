@@ -19,13 +19,15 @@ from ._retry import Attempt
 
 MAX_CALL_BYTES = 4 << 10
 MAX_GROUP_BYTES = 1 << 20
-# An exchange that is older than this no longer holds up the next group.
+# The callers of a group of gets wait for its whole response, so large values travel alone.
+MAX_VALUE_BYTES = 256 << 10
+# A group that is older than this no longer holds up the next.
 LANE_TIME = 0.01
 # How an older node or a proxy says that it takes no groups, and for how long to believe it.
 REFUSALS = (400, 403, 404, 405, 413)
 REFUSAL_TIME = 60.0
-DENIAL_TIME = 10.0
-MAX_DENIED_FOLDERS = 64
+EXCLUSION_TIME = 10.0
+MAX_EXCLUDED_FOLDERS = 64
 
 _FIELD_NAMES = {"Idempotency-Key": "idempotency_key", "If-Match": "if_match", "If-None-Match": "if_none_match"}
 
@@ -60,10 +62,10 @@ class Group(ABC):
 
     max_members: int
 
-    def __init__(self, attempt: Attempt, carrier: Carrier, refuse: Callable[[], None]) -> None:
+    def __init__(self, attempt: Attempt, carrier: Carrier, groups: "Groups") -> None:
         self.attempt = attempt
         self._carrier = carrier
-        self._refuse = refuse
+        self._groups = groups
         self._members: list[_Member] = []
         self._size = 0
         self._callers = 0
@@ -73,6 +75,9 @@ class Group(ABC):
     @property
     def is_full(self) -> bool:
         return len(self._members) == self.max_members or self._size + _encoded_size(MAX_CALL_BYTES) > MAX_GROUP_BYTES
+
+    def __len__(self) -> int:
+        return len(self._members)
 
     def add(self, member: _Member) -> None:
         self._members.append(member)
@@ -112,10 +117,11 @@ class Group(ABC):
             return next(((member.request, member.attempt) for member in self._members), None)
         request = self._request()
         headers = {name: value for name, value in self.attempt.headers.items() if name not in _FIELD_NAMES}
-        return request, replace(self.attempt, target=request.target, headers=headers)
+        return request, replace(self.attempt, target=request.target, headers=headers | request.headers)
 
     def deliver(self, response: Response) -> None:
-        if len(self._members) == 1 or response.status not in (200, *REFUSALS):
+        is_from_proxy = response.status == 401 and response.code != "unauthorized"
+        if len(self._members) == 1 or (response.status not in (200, *REFUSALS) and not is_from_proxy):
             self.settle(response)
         elif response.status == 200:
             self._split(response)
@@ -138,6 +144,9 @@ class Group(ABC):
 
     def _is_one_members_fault(self, response: Response) -> bool:
         return False
+
+    def _refuse(self) -> None:
+        self._groups.refuse(isinstance(self, _Writes), REFUSAL_TIME)
 
     async def _leave(self) -> None:
         """The last caller ends the exchange, as it would end its own, so that no task outlives the calls."""
@@ -174,7 +183,7 @@ class _Gets(Group):
 
     def _request(self) -> Request:
         gets = [{"op": "get", "key": to_base64(member.request.read_key)} for member in self._members]
-        return Request("POST", "/kv/txn", encode({"then": gets}))
+        return Request("POST", "/kv/txn", encode({"then": gets}), {"Vik-Max-Bytes": str(MAX_VALUE_BYTES)})
 
     def _split(self, response: Response) -> None:
         results = response.fields.get("results")
@@ -184,6 +193,7 @@ class _Gets(Group):
             return
         for member, result in zip(self._members, results, strict=True):
             if "value" not in result:
+                self._groups.exclude(member.request)
                 member.settle(None)
             elif result["value"] is None:
                 member.settle(Response.of(404, {"code": "key_not_found"}))
@@ -234,11 +244,12 @@ class _Writes(Group):
 class _Lane:
     """The newest exchange of a queue, and the calls that wait for its end."""
 
-    __slots__ = ("queue", "began", "waiting", "timer")
+    __slots__ = ("queue", "began", "is_group", "waiting", "timer")
 
     def __init__(self, queue: Queue) -> None:
         self.queue = queue
         self.began = now()
+        self.is_group = False
         self.waiting: Group | None = None
         self.timer: asyncio.Handle | None = None
 
@@ -250,23 +261,23 @@ class Groups:
         self._lanes: dict[Queue, _Lane] = {}
         # By `is_write`.
         self._refused_until = {False: 0.0, True: 0.0}
-        self._denied_until: dict[bytes, float] = {}
+        self._excluded_until: dict[bytes, float] = {}
 
     def takes(self, request: Request) -> bool:
         if not (request.read_key or request.element) or request.size > MAX_CALL_BYTES:
             return False
-        if self._denied_until and request.read_key and now() < self._denied_until.get(_folder(request), 0):
+        if self._excluded_until and request.read_key and now() < self._excluded_until.get(_folder(request), 0):
             return False
         return now() >= self._refused_until[request.is_write]
 
-    def note_denial(self, request: Request) -> None:
-        """A caller that keeps being denied would otherwise break up every group."""
+    def exclude(self, request: Request) -> None:
+        """For a get that was denied or omitted. Its caller would otherwise break up every group."""
         time = now()
-        self._denied_until = {folder: end for folder, end in self._denied_until.items() if end > time}
-        if len(self._denied_until) < MAX_DENIED_FOLDERS:
-            self._denied_until[_folder(request)] = time + DENIAL_TIME
-        if len(self._denied_until) == MAX_DENIED_FOLDERS:
-            self._refuse(is_write=False, seconds=DENIAL_TIME)
+        self._excluded_until = {folder: end for folder, end in self._excluded_until.items() if end > time}
+        if len(self._excluded_until) < MAX_EXCLUDED_FOLDERS:
+            self._excluded_until[_folder(request)] = time + EXCLUSION_TIME
+        if len(self._excluded_until) == MAX_EXCLUDED_FOLDERS:
+            self.refuse(is_write=False, seconds=EXCLUSION_TIME)
 
     def queue_of(self, request: Request, attempt: Attempt) -> Queue:
         # A client may outlive its loop, or be inherited by a fork.
@@ -283,12 +294,9 @@ class Groups:
         return lane
 
     def release(self, lane: _Lane) -> None:
-        """After a lone call. Its caller's next call may still join those that wait."""
+        """After a lone call. Any calls that wait are about to leave anyway."""
         if lane.waiting is None:
             self._advance(lane)
-        # The garbage collector may end a call whose loop is gone.
-        elif not (loop := lane.queue[0]).is_closed():
-            loop.call_soon(self._advance, lane)
 
     def join(
         self, queue: Queue, request: Request, attempt: Attempt, deadline: float, carrier: Carrier
@@ -299,10 +307,12 @@ class Groups:
         is_free = self.is_free(queue)
         lane = self.occupy(queue) if is_free else self._lanes[queue]
         if (group := lane.waiting) is None:
-            is_write = request.is_write
-            kind = _Writes if is_write else _Gets
-            group = lane.waiting = kind(attempt, carrier, lambda: self._refuse(is_write, REFUSAL_TIME))
-            lane.timer = loop.call_later(lane.began + LANE_TIME - now(), self._advance, lane)
+            group = lane.waiting = (_Writes if request.is_write else _Gets)(attempt, carrier, self)
+            if lane.is_group:
+                lane.timer = loop.call_later(lane.began + LANE_TIME - now(), self._advance, lane)
+            else:
+                # Calls that begin together must not take a round trip longer than the first of them.
+                lane.timer = loop.call_soon(self._advance, lane)
         member = _Member(request, attempt, deadline, loop.create_future())
         group.add(member)
         if is_free or group.is_full:
@@ -318,10 +328,11 @@ class Groups:
             lane.timer.cancel()
         if group and (task := group.start()):
             successor = self.occupy(lane.queue)
+            successor.is_group = len(group) > 1
             # That runs after the callers have woken, so their next calls leave together.
             task.add_done_callback(lambda _: self._advance(successor))
 
-    def _refuse(self, is_write: bool, seconds: float) -> None:
+    def refuse(self, is_write: bool, seconds: float) -> None:
         self._refused_until[is_write] = max(self._refused_until[is_write], now() + seconds)
 
 

@@ -238,7 +238,7 @@ class Router:
         if response.status >= 500:
             self.distrust(attempt.endpoint)
         elif request.read_key and response.is_denial and self._lane is Lane.CALLS:
-            self._groups.note_denial(request)
+            self._groups.exclude(request)
         return response
 
     async def _send_alone(self, call: Call, request: Request, attempt: Attempt) -> Response:

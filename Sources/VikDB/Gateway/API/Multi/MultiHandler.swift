@@ -80,6 +80,10 @@ struct GroupedRequest {
                 try note(field, text)
             }
         }
+        // A version that the caller's program failed to find must not make the write unconditional.
+        if fields.isNull(.ifMatch) || fields.isNull(.ifNoneMatch) {
+            throw .malformed(#""if_match" and "if_none_match" must not be null; omit them to write unconditionally"#)
+        }
         try fields.require(
             [.method, .path, .idempotencyKey], shape: #"{"method": "PUT", "path": "/kv/…", "idempotency_key": "…", …}"#)
     }

@@ -30,6 +30,7 @@ struct TransactionHandler: RequestHandler {
         _ request: TransactionRequest, _ context: RequestContext, isLarge: Bool = false
     ) -> RequestStep {
         var wanted: TransactionReads = request.reads(context.limits)
+        wanted.maxBytes = min(wanted.maxBytes, context.maxReadBytes ?? .max)
         let mayReadMore: Bool = !isLarge && wanted.maxBytes > maxSmallReadBytes
         if mayReadMore { wanted.maxBytes = maxSmallReadBytes }
         return .read(.transaction(request.transaction, wanted, isLarge: isLarge), .linearizable) {

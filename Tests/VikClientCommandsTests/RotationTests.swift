@@ -33,6 +33,7 @@ import VikTestSupport
         /// A node loads its files only some time after they were written.
         var disks = [Files(0), Files(0), Files(0)]
         var loaded = [Files(0), Files(0), Files(0)]
+        var formerSecrets: [UInt8] = []
         var down: Int?
         var isOver = false
         private var generated = 100
@@ -81,6 +82,15 @@ import VikTestSupport
             return SetupPlanner(inventory, ClusterSurvey(zip(inventory.current, results).map { ($0.target, $1) }))
         }
 
+        var newNode: Files {
+            let isCurrent = inventory.rotation?.secret == directory.fingerprints.clusterSecrets[0]
+            var bundle = directory.shared([], isCurrent ? inventory.rotation!.stage : .accept)
+            bundle.formerSecrets = formerSecrets
+            var files = directory
+            files.secret = bundle.secretsOfNewNode
+            return files
+        }
+
         var nextStep: SetupPlanner.RotationStep {
             let reported = (0..<3).filter { $0 != down }.map { ("\($0)", loaded[$0].fingerprints) }
             return planner.nextRotationStep(
@@ -93,13 +103,16 @@ import VikTestSupport
             switch nextStep {
             case .wait, .stop, .confirmWipe: return false
             case .record(let next): inventory = next
-            case .replaceClusterSecret: directory.secret = Files(generated).secret
+            case .replaceClusterSecret:
+                formerSecrets = newNode.secret
+                directory.secret = Files(generated).secret
             case .replaceRootToken: directory.token = Files(generated).token
             case .install(let nodes, let stage, _):
                 let number = Int(nodes[generated % nodes.count].name)!
                 if disks[number] == loaded[number] { install(number, stage) } else { loaded[number] = disks[number] }
             case .finish(let next):
                 inventory = next
+                formerSecrets = []
                 isOver = true
             }
             return true
@@ -156,6 +169,48 @@ import VikTestSupport
             world.run()
             world.expectRotated(from: [Files(0)])
         }
+    }
+
+    @Test func aMachineMayBeReinstalledAtAnyPoint() {
+        for steps in 0..<30 {
+            var world = World()
+            world.run(steps: steps)
+            guard !world.isOver else { return }
+            world.disks[1] = world.newNode
+            world.loaded[1] = world.newNode
+            world.run()
+            world.expectRotated(from: [Files(0)])
+        }
+    }
+
+    @Test func anOldCopyOfTheDirectoryBringsNoCredentialBack() {
+        for steps in 0..<30 {
+            var world = World()
+            world.run(steps: steps)
+            guard !world.isOver else { return }
+            let copied = world.directory
+            world.disks = [Files(1), Files(1), Files(1)]
+            world.loaded = world.disks
+            world.run()
+            world.expectRotated(from: [Files(0), Files(1), copied])
+        }
+    }
+
+    @Test func theLostAndRemovedMachinesOfAnOlderInventoryCount() {
+        let node: [String: Any] = [
+            "name": "0", "hosts": ["h"], "api_port": 1, "replication_port": 2, "state": "removed",
+            "replaces": [String](), "is_lost": true,
+        ]
+        var inventory: Inventory = World.decode(["version": 1, "is_secured": true, "nodes": [node]])
+        inventory.noteFormerMachines()
+        #expect(inventory.hasLostMachines == true && inventory.isRotationDue == true)
+    }
+
+    @Test func noNodeIsRestartedWhileTheLeaderDoesNotRespond() {
+        let inventory = World.inventory(moving: [2])
+        let results = [World.surveys[1][0]] + World.surveys[0].dropFirst()
+        let planner = SetupPlanner(inventory, ClusterSurvey(zip(inventory.current, results).map { ($0.target, $1) }))
+        #expect(throws: SetupObstacle.self) { try planner.nextRestart(after: nil, recentIndex: 9)?.get() }
     }
 
     @Test func aWithdrawnRootTokenIsWithdrawnEverywhere() {

@@ -10,7 +10,7 @@ import VikWire
 ///
 /// `@unchecked Sendable`: the sinks touch only immutable state; everything else runs on `eventLoop`, as preconditions
 /// check.
-package final class GatewayLoop: RequestHost, @unchecked Sendable {
+package final class GatewayLoop: GroupHost, @unchecked Sendable {
     private struct Client {
         let connection: HTTPConnection
         let seat: Seat

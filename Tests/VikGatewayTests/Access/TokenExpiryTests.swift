@@ -52,7 +52,7 @@ import VikWire
             let end = try poll(for: "the end of the watch") {
                 watch.line().flatMap { $0.contains(#""end""#) ? $0 : nil }
             }
-            #expect(end.contains("has expired"))
+            #expect(end.contains(#""code":"forbidden""#))
             let successor = try node.create("ci", "read:")
             #expect(try node.status("GET", "/auth/self", as: token) == 401)
             #expect(try node.status("GET", "/lease/\(lease)", as: node.admin) == 200)

@@ -105,7 +105,7 @@ extension HTTPConnection {
         current.bytes = 0
         return switch step {
         case .catchUp(let bytes): bytes
-        case .serveEach(let requests): WriteGroup.heldBytes(of: requests)
+        case .serveEach(let requests): requests.heldBytes
         default: 0
         }
     }

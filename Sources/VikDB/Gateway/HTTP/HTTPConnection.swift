@@ -13,7 +13,7 @@ import VikWire
 /// others. A response is written as one buffer, so the pipeline has no encoder.
 ///
 /// Exclusivity checks are off for the state that every request changes: no access to it calls back into the connection.
-final class HTTPConnection: ChannelDuplexHandler {
+final class HTTPConnection: ChannelDuplexHandler, GroupConnection {
     typealias InboundIn = HTTPServerRequestPart
     typealias OutboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
@@ -147,7 +147,7 @@ final class HTTPConnection: ChannelDuplexHandler {
 
     func handlerRemoved(context: ChannelHandlerContext) {
         if let group = current.group, group.isRunning {
-            group.abandon()
+            group.abandon(because: Self.unansweredReason)
         } else if let client {
             switch exchange.state {
             // The node executes the request anyway.
@@ -369,7 +369,7 @@ final class HTTPConnection: ChannelDuplexHandler {
             let request = try ClientRequest(
                 RequestMethod(head.method), head.uri, in: current.dialect, fields, from: remoteAddress, loop)
             current.request = request
-            if request.endpoint.traits.contains(.isGroup) { current.group = WriteGroup(fields, on: self) }
+            if request.endpoint.traits.contains(.isGroup) { current.group = WriteGroup(fields, on: self, loop) }
             // The mode can change while the connection is open.
             if !isAdmitted, !loop.authenticator.isEnforcing {
                 try LocalAccess.admit(context?.channel, to: loop.service.status, isAdminPort: loop.isAdmin)

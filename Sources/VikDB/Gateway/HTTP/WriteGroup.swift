@@ -2,6 +2,29 @@ import NIOCore
 import VikService
 import VikWire
 
+/// What a ``WriteGroup`` needs of its connection.
+protocol GroupConnection: AnyObject {
+    var client: AuditRecord.Client? { get }
+    var remoteAddress: SocketAddress? { get }
+    var hasLeftBeforeStart: Bool { get }
+    var isWritable: Bool { get }
+
+    func reserve(_ bytes: Int) -> Bool
+    func send(lines: ByteBuffer, isFirst: Bool, isLast: Bool)
+    func flush()
+}
+
+/// What a ``WriteGroup`` needs of its loop.
+protocol GroupHost: RequestHost {
+    var eventLoop: any EventLoop { get }
+
+    func addElement(at position: Int, ofSlot slot: Int) -> Int?
+    func removeElement(slot: Int)
+    func submit(_ step: RequestStep, slot: Int) throws(HTTPFailure)
+    func schedule(_ retry: WriteRetries.Retry, slot: Int) -> Bool
+    func noteInputClosed(slot: Int)
+}
+
 /// The writes of one `POST /kv/multi`. Each is a ``ClientRequest`` with a slot of its own, so it is checked, admitted,
 /// retried and audited like a request on a connection of its own. Bound to the connection's loop.
 ///
@@ -13,13 +36,11 @@ final class WriteGroup {
         let heldBytes: Int
     }
 
-    /// What a waiting write takes besides its text.
-    private static let overheadBytes: Int = 1 << 10
     private static let lineBytes: Int = 128
     private static let noBody = ByteBuffer()
 
-    private unowned let connection: HTTPConnection
-    private let loop: GatewayLoop
+    private unowned let connection: any GroupConnection
+    private let loop: any GroupHost
     private let outerFields: RequestFields
     /// By position. Nil once it is answered.
     private var elements: [Element?] = []
@@ -32,14 +53,10 @@ final class WriteGroup {
     /// From the start until the last line, the outer request has no response of its own.
     private(set) var isRunning: Bool = false
 
-    init(_ fields: RequestFields, on connection: HTTPConnection) {
+    init(_ fields: RequestFields, on connection: any GroupConnection, _ loop: any GroupHost) {
         self.connection = connection
-        loop = connection.loop
+        self.loop = loop
         outerFields = fields
-    }
-
-    static func heldBytes(of requests: [GroupedRequest]) -> Int {
-        requests.reduce(0) { $0 + $1.bytes + overheadBytes }
     }
 
     // MARK: The connection's events
@@ -74,9 +91,9 @@ final class WriteGroup {
     }
 
     /// The connection has closed.
-    func abandon() {
+    func abandon(because reason: String) {
         isRunning = false
-        for position in elements.indices { remove(position, nil, because: HTTPConnection.unansweredReason) }
+        for position in elements.indices { remove(position, nil, because: reason) }
     }
 
     // MARK: The node's replies
@@ -113,7 +130,7 @@ final class WriteGroup {
             grouped.method, grouped.path, in: .native, fields, from: connection.remoteAddress, loop, isGrouped: true)
         guard request.endpoint.traits.contains(.mayBeGrouped) else { throw .cannotBeGrouped }
         guard let slot = loop.addElement(at: position, ofSlot: outerSlot) else { throw .tooManyBodies }
-        let element = Element(request: request, slot: slot, heldBytes: grouped.bytes + Self.overheadBytes)
+        let element = Element(request: request, slot: slot, heldBytes: grouped.heldBytes)
         elements[position] = element
         waitingCount += 1
         heldBytes += element.heldBytes

@@ -46,7 +46,7 @@ final class ClientRequest {
             case .serve(let body): body.readableBytes
             case .retake(.write(let write, _)): write.bytes
             case .retake(.propose(let proposal, _)): proposal.bytes
-            case .retake(.serveEach(let requests)): WriteGroup.heldBytes(of: requests)
+            case .retake(.serveEach(let requests)): requests.heldBytes
             case .retake, .reject: 0
             }
         }

@@ -60,11 +60,15 @@ struct ClusterCompletion {
     /// Asks all nodes for their status.
     mutating func survey() async throws -> (planner: SetupPlanner, tokens: [String]) {
         let survey = await ClusterSurvey.take(access.client(for: inventory.current))
-        if survey.hasDenial { access.tryNextToken() }
         let planner = SetupPlanner(inventory, survey, waitsForLostNodes: waitsForLostNodes)
         let serving = planner.nodesWithLeader
-        guard survey.leader != nil, !serving.isEmpty else { return (planner, []) }
-        return (planner, try await access.client(for: serving).tokens().map(\.name))
+        var tokens: [String] = []
+        if survey.leader != nil, !serving.isEmpty {
+            tokens = try await access.client(for: serving).tokens().map(\.name)
+        }
+        // Only now, because the nodes that serve may accept no other.
+        if survey.hasDenial { access.tryNextToken() }
+        return (planner, tokens)
     }
 
     /// By node name, those that the nodes have loaded.

@@ -52,7 +52,7 @@ package struct Inventory: Codable, Equatable, Sendable {
     package struct Rotation: Codable, Equatable, Sendable {
         package var stage: RotationStage = .accept
         /// The fingerprint of the secret that has reached this stage; nil until there is one.
-        var secret: String?
+        package var secret: String?
     }
 
     static let currentVersion: Int = 1
@@ -87,6 +87,12 @@ package struct Inventory: Codable, Equatable, Sendable {
     var hasStarted: Bool { !nodes.contains { $0.state == .founder } }
 
     subscript(name: String) -> Node? { nodes.first { $0.name == name } }
+
+    /// Version 0.11.0 recorded lost and removed machines only in their nodes.
+    package mutating func noteFormerMachines() {
+        if hasLostMachines == nil, nodes.contains(where: { $0.isLost == true }) { hasLostMachines = true }
+        if predecessors == nil, nodes.contains(where: { $0.state == .removed }) { isRotationDue = true }
+    }
 
     /// Appends a node with the next name.
     ///

@@ -56,11 +56,12 @@ struct NodeBundle {
             \(credentials.predecessors.isEmpty ? "" : "predecessors = " + credentials.predecessors.joined(separator: ","))
             \(credentials.stage == .replace ? "" : "rotation = \(credentials.stage)")
             """
-        let sections: [(name: String, content: [UInt8])] = [
+        var sections: [(name: String, content: [UInt8])] = [
             ("node", Array(settings.utf8)), ("certificate", certificate.pem), ("key", key),
             ("authority", authority.pem), ("cluster-secret", credentials.clusterSecret),
             ("root-token", credentials.rootToken),
         ]
+        if !credentials.formerSecrets.isEmpty { sections.append(("former-secrets", credentials.formerSecrets)) }
         var lines = [
             Self.header + String(Self.version), "# Keep this file private. Install it with: vikdb setup install FILE",
         ]
@@ -110,6 +111,7 @@ extension NodeBundle {
                 clusterSecret: Self.file(sections["cluster-secret"] ?? []),
                 rootToken: Self.file(sections["root-token"] ?? []),
                 predecessors: settings["predecessors"]?.split(separator: ",").map(String.init) ?? [], stage: stage))
+        credentials.formerSecrets = Self.file(sections["former-secrets"] ?? [])
         for move in settings["new-addresses"]?.split(separator: ",") ?? [] {
             let ends: [HostPort] = move.split(separator: "=").compactMap { try? FlagValues.address(String($0)) }
             guard ends.count == 2 else { throw invalid }

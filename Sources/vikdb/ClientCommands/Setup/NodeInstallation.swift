@@ -138,7 +138,7 @@ struct NodeInstallation {
         }
         let credentials = [
             File(path: layout.authority, contents: bundle.authority.pem, isSecret: false),
-            File(path: layout.clusterSecret, contents: bundle.credentials.clusterSecret, isSecret: true),
+            File(path: layout.clusterSecret, contents: bundle.credentials.secretsOfNewNode, isSecret: true),
             File(path: layout.rootToken, contents: bundle.credentials.rootToken, isSecret: true),
             File(path: layout.key, contents: bundle.key, isSecret: true),
             File(path: layout.certificate, contents: bundle.certificate.pem, isSecret: false),

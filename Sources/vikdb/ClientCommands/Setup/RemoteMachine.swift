@@ -51,7 +51,8 @@ struct RemoteMachine {
             throw CommandFailure("cannot reach \(host) (\(detail)). Make ssh \(host) work, or \(otherwise)")
         case Self.missingPackage:
             throw CommandFailure("VikDB is not installed on \(host): install its package there, and run this again")
-        case _ where detail.contains("sudo:"):
+        // sudo also prints warnings when it does run the command.
+        case _ where detail.contains("sudo:") && !detail.contains("vikdb setup install:"):
             throw CommandFailure(
                 "sudo fails on \(host) (\(detail)). Allow your user sudo without a password there, let ssh log in as "
                     + "root, or \(otherwise)")

@@ -11,7 +11,7 @@ struct SetupApplyCommand: Subcommand {
             and the firewall must be open.
 
             It restarts a node only after a move, and never while that would cost the majority. Then it does what \
-            finish does. If a machine has been removed, it also does what rotate does, except after a recovery.
+            finish does. After a removal or a move, it also does what rotate does, except after a recovery.
 
             It can be interrupted and repeated.
             """)
@@ -44,6 +44,8 @@ struct SetupApplyCommand: Subcommand {
             _ = try await cluster.attempt { try await Self.recordMembers(of: &$0) }
             try await run.requireSameCredentials(in: cluster)
         }
+        // The machine that a node has left may keep a copy of its files.
+        if !cluster.inventory.moves.isEmpty { try cluster.update { $0.isRotationDue = true } }
         for node in try run.install(cluster.inventory.wanted, of: cluster) { try Self.noteRestart(of: node, &cluster) }
         try await restartMovedNodes(&cluster, run)
         try await run.complete(&cluster)

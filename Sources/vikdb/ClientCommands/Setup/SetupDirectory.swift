@@ -19,6 +19,7 @@ final class SetupDirectory {
     static let adminTokenFile: String = "admin.token"
     /// During a rotation, some nodes accept only this one.
     private static let formerRootTokenFile: String = "former-root.token"
+    private static let formerSecretsFile: String = "former-cluster.secret"
     static let environmentFile: String = "admin.env"
     /// Clients on a node's own machine use these, whatever its other addresses are.
     private static let localHosts: [String] = ["localhost", "127.0.0.1", "::1"]
@@ -85,13 +86,14 @@ final class SetupDirectory {
         if let header = try? decoder.decode(Header.self, from: data), header.version != Inventory.currentVersion {
             throw CommandFailure("\(path) has version \(header.version), which needs a newer vikdb")
         }
-        let inventory: Inventory
+        var inventory: Inventory
         do {
             inventory = try decoder.decode(Inventory.self, from: data)
         } catch {
             throw CommandFailure("\(path): \(Self.explanation(of: error))")
         }
         if let problem = inventory.problem { throw CommandFailure("\(path): \(problem)") }
+        inventory.noteFormerMachines()
         return inventory
     }
 
@@ -207,11 +209,14 @@ final class SetupDirectory {
             // A secret that was written by hand meanwhile is known to no node yet.
             credentials.stage =
                 rotation.secret == credentials.fingerprints.clusterSecrets.first ? rotation.stage : .accept
+            credentials.formerSecrets = try SetupFiles.read(path(Self.formerSecretsFile)) ?? []
         }
         return credentials
     }
 
-    func replaceClusterSecret() throws(CommandFailure) {
+    /// - Parameter former: the secrets with which a node can join until the others have the new one.
+    func replaceClusterSecret(after former: [UInt8]? = nil) throws(CommandFailure) {
+        if let former { try write(former, to: Self.formerSecretsFile) }
         try write(line: ClusterSecret.randomLine(), to: SetupFiles.clusterSecret)
     }
 
@@ -224,7 +229,9 @@ final class SetupDirectory {
         try SetupFiles.rootToken(at: path(Self.formerRootTokenFile))
     }
 
-    func forgetFormerRootToken() { unlink(path(Self.formerRootTokenFile)) }
+    func forgetFormerCredentials() {
+        for file in [Self.formerRootTokenFile, Self.formerSecretsFile] { unlink(path(file)) }
+    }
 
     private func clusterSecret() throws(CommandFailure) -> [UInt8] {
         let file = try required(SetupFiles.clusterSecret)

@@ -75,12 +75,10 @@ package enum SetupObstacle: Error, Equatable {
         case .needsPromotion(let name): return "\(name) must vote before it replaces a node; run: vikdb promote \(name)"
         case .notServing(let node, let cause): return "\(node.name): \(cause)"
         case .restartCostsMajority(let name):
-            return
-                "\(name) needs a restart, but the cluster has no majority without it. Start the nodes that are down, "
-                + "or restart it yourself and run vikdb setup finish \(directory.name.shellQuoted)"
+            return "\(name) needs a restart, but the cluster has no majority without it: start the nodes that are down"
         case .credentialsUnknown(let name):
             return "\(name) does not report its credentials, so the old ones stay. It must run, with VikDB 0.12.0 or "
-                + "later. If its machine is gone, replace or remove it first"
+                + "later. If its machine is gone, replace it; if it was never added, use vikdb setup finish -cancel"
         case .unknownMember(let name):
             return "the member \(name) is not in \(inventoryFile), and would be cut off. Start it, or remove it"
         case .removalPostponed(let name):

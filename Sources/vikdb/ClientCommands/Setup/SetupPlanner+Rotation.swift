@@ -42,7 +42,9 @@ extension SetupPlanner {
         var next: Inventory = inventory
         let known: [String] = inventory.predecessors ?? []
         let found: [String] = inventory.current.flatMap { reported[$0.name]?.all ?? [] }
-        let old: [String] = inventory.rotation == nil ? own.all + found : found.filter { !own.all.contains($0) }
+        // A credential that is unknown means that this is an old copy of the directory, whose own may have leaked.
+        let begins: Bool = inventory.rotation == nil || found.contains { !own.all.contains($0) && !known.contains($0) }
+        let old: [String] = begins ? own.all + found : []
         next.predecessors = Array((known + Set(old).subtracting(known).sorted()).suffix(Self.maxPredecessors))
         if inventory.rotation == nil {
             next.rotation = Inventory.Rotation()
@@ -64,7 +66,8 @@ extension SetupPlanner {
     private func step(
         at stage: RotationStage, own: CredentialFingerprints, reported: [String: CredentialFingerprints]
     ) -> RotationStep {
-        let silent: [SetupObstacle] = inventory.current.filter { $0.state == .member && reported[$0.name] == nil }
+        // A planned node may have been installed already.
+        let silent: [SetupObstacle] = inventory.current.filter { $0.isLost != true && reported[$0.name] == nil }
             .map { .credentialsUnknown($0.name) }
         let behind: [Inventory.Node] = inventory.current.filter { node in
             guard let loaded = reported[node.name] else { return false }

@@ -79,10 +79,12 @@ package struct SetupPlanner {
         let due: [Inventory.Node] = inventory.members.filter { inventory.restartReason(for: $0) != nil }
         guard let first = due.first else { return nil }
         if let restarting, let failure = failures[restarting] { return .failure(failure) }
-        // Without a leader there is no majority to lose.
-        let free: Inventory.Node? = due.first { node in
-            survey.leader == nil || !survey.links.isNeeded(node.name, recentIndex: recentIndex)
+        guard survey.leader != nil else {
+            // Without a leader there is no majority to lose. One that has moved may not respond before its restart.
+            let unseen: String? = reports.values.compactMap(\.leaderId).first { inventory[$0]?.formerAddress == nil }
+            return unseen.map { .failure(failures[$0] ?? .restartCostsMajority(first.name)) } ?? .success(first)
         }
+        let free: Inventory.Node? = due.first { !survey.links.isNeeded($0.name, recentIndex: recentIndex) }
         return free.map { .success($0) } ?? .failure(.restartCostsMajority(first.name))
     }
 

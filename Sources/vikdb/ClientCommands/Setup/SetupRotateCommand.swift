@@ -44,18 +44,23 @@ struct SetupRotateCommand: Subcommand {
 }
 
 extension SetupRun {
-    /// Continues any rotation that has begun, and begins one if none has, or if a machine was removed since.
+    /// Finishes any rotation that has begun. Its credentials may have leaked since, so another follows, unless the
+    /// operator installs the bundles by hand and would never get to an end.
     func rotate(_ cluster: inout ClusterCompletion, isWipeConfirmed: Bool) async throws(CommandFailure) {
+        var isResumed: Bool
         repeat {
+            isResumed = cluster.inventory.rotation != nil
             try await repeatStep(&cluster) { try await takeRotationStep(&$0, isWipeConfirmed: isWipeConfirmed) }
-        } while cluster.inventory.isRotationDue == true
+        } while cluster.inventory.isRotationDue == true || (isResumed && hasReachedMachine)
         try cluster.directory.updateBundles(for: cluster.inventory)
-        cluster.directory.forgetFormerRootToken()
+        let token: String = try cluster.directory.rootToken() == nil ? ", and no root token" : " and root token"
         try StandardOutput.write(
             line: """
-                All nodes have the new cluster secret and root token. Back up the directory again.
+                All nodes have the new cluster secret\(token). Back up the directory again.
                 If the old root token has leaked, check vikdb token list for access tokens that are not yours.
                 """)
+        guard isResumed else { return }
+        StandardError.warn(command, "this only finished an earlier rotation; after a leak since then, rotate again")
     }
 
     /// - Returns: what the rotation waits for; empty once it is over.
@@ -65,8 +70,9 @@ extension SetupRun {
         func sentence(_ obstacle: SetupObstacle) -> String {
             obstacle.sentence(in: directory, serving: planner.nodesWithLeader)
         }
+        let credentials: SharedCredentials = try directory.credentials(for: cluster.inventory)
         let step: SetupPlanner.RotationStep = planner.nextRotationStep(
-            hasTokens: !tokens.isEmpty, own: try directory.credentials(for: cluster.inventory).fingerprints,
+            hasTokens: !tokens.isEmpty, own: credentials.fingerprints,
             reported: await cluster.reportedCredentials(of: cluster.inventory.current))
         switch step {
         case .wait(let obstacles): return obstacles.map(sentence)
@@ -74,8 +80,8 @@ extension SetupRun {
         case .record(let inventory): try cluster.record(inventory)
         case .confirmWipe:
             if !isWipeConfirmed { try Self.confirmWipe() }
-            try cluster.update { $0.hasLostMachines = nil }
-        case .replaceClusterSecret: try directory.replaceClusterSecret()
+            try cluster.update { $0.hasLostMachines = false }
+        case .replaceClusterSecret: try directory.replaceClusterSecret(after: credentials.secretsOfNewNode)
         case .replaceRootToken:
             try directory.replaceRootToken()
             if let token = try directory.rootToken() { cluster.use(token) }
@@ -84,6 +90,7 @@ extension SetupRun {
             let round: Int = (RotationStage.allCases.firstIndex(of: stage) ?? 0) + 1
             return obstacles.map(sentence) + ["the nodes load their files within ten seconds (round \(round) of 3)"]
         case .finish(let inventory):
+            directory.forgetFormerCredentials()
             try cluster.record(inventory)
             return []
         }

@@ -8,6 +8,8 @@ final class SetupRun {
     private let isBehindNAT: Bool
     /// By node name, the bundle that this run has installed last.
     private var installed: [String: [UInt8]] = [:]
+    /// Whether ssh has worked in this run.
+    private(set) var hasReachedMachine: Bool = false
 
     private static let pollInterval: Duration = .milliseconds(300)
     /// Obstacles that pass sooner, such as an election, are not worth a line.
@@ -71,6 +73,7 @@ final class SetupRun {
             do throws(CommandFailure) {
                 let machine = RemoteMachine(node: node, directory: cluster.directory)
                 let lines = try machine.install(bundle, isBehindNAT: isBehindNAT).split(whereSeparator: \.isNewline)
+                hasReachedMachine = true
                 if lines.contains(where: { $0.hasPrefix("Installed ") }) { new.append(node) }
                 for line in lines { try StandardOutput.write(line: "  " + LogText.escaped(String(line))) }
             } catch {

@@ -57,6 +57,8 @@ package struct SharedCredentials {
     /// The fingerprints of those that these may replace.
     let predecessors: [String]
     var stage: RotationStage
+    /// During a rotation, those with which other nodes may still dial.
+    package var formerSecrets: [UInt8] = []
 
     package init(clusterSecret: [UInt8], rootToken: [UInt8], predecessors: [String], stage: RotationStage) {
         self.clusterSecret = clusterSecret
@@ -69,6 +71,14 @@ package struct SharedCredentials {
         CredentialFingerprints(
             clusterSecrets: Self.lines(of: clusterSecret).map(\.fingerprint),
             rootToken: (try? TokenFile.rootToken(Array(rootToken.dropLast())))?.fingerprint)
+    }
+
+    /// The file of a node that is installed now.
+    package var secretsOfNewNode: [UInt8] {
+        guard !formerSecrets.isEmpty else { return clusterSecret }
+        let lines: [Line] = stage.secrets(
+            taking: Self.lines(of: clusterSecret)[0], after: Self.lines(of: formerSecrets))
+        return lines.flatMap { $0.text + "\n".utf8 }
     }
 
     /// A stale bundle must not bring back a leaked token, and a new secret at one node would cut that off.

@@ -206,9 +206,9 @@ import VikTestSupport
         #expect(inventory.hasLostMachines == true && inventory.isRotationDue == true)
     }
 
-    @Test func noNodeIsRestartedWhileTheLeaderDoesNotRespond() {
+    @Test(arguments: [1, 3]) func noNodeIsRestartedWhileTheLeaderDoesNotRespond(silent: Int) {
         let inventory = World.inventory(moving: [2])
-        let results = [World.surveys[1][0]] + World.surveys[0].dropFirst()
+        let results = Array(repeating: World.surveys[1][0], count: silent) + World.surveys[0].dropFirst(silent)
         let planner = SetupPlanner(inventory, ClusterSurvey(zip(inventory.current, results).map { ($0.target, $1) }))
         #expect(throws: SetupObstacle.self) { try planner.nextRestart(after: nil, recentIndex: 9)?.get() }
     }

@@ -121,7 +121,9 @@ import VikTestSupport
             try await withThrowingDiscardingTaskGroup { group in
                 for _ in 0..<1_000 { group.addTask { try await db.put("a", "b") } }
             }
-            #expect(node.targets.count == 1_000 && 1...4 ~= node.openConnections)
+            // This node takes no groups, so each write also comes alone.
+            #expect(node.targets.count { !$0.hasPrefix("/kv/multi") } == 1_000)
+            #expect(1...4 ~= node.openConnections)
             extendLifetime(db)
         }
         try await eventually { node.openConnections == 0 }

@@ -37,7 +37,7 @@ import VikTestSupport
         try await withThrowingDiscardingTaskGroup { group in
             for _ in 0..<50 { group.addTask { _ = try await db.get("a") } }
         }
-        #expect(node.targets.count == 50)
+        #expect(node.targets.count { !$0.hasPrefix("/kv/txn") } == 50)
         #expect(names.lookups.withLock { $0.count { $0 == "slow.test" } } == 1)
     }
 

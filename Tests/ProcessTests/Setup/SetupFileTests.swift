@@ -165,8 +165,9 @@ extension ProcessTests {
                 cp -r node before; cp prod/node1.bundle old.bundle; sleep 1.1
                 vikdb certs -dir prod -renew-authority
                 vikdb setup renew prod -days 30
-                vikdb setup install prod/node1.bundle -into node
                 """)
+            let renewal = try setup.shell.run("vikdb setup install prod/node1.bundle -into node")
+            #expect(renewal.exit == .code(1) && renewal.errors.contains("keeps its cluster secret"))
             let changed = try setup.shell.run("diff -rq before node | cut -d ' ' -f 4").output
             #expect(changed == "node/ca.pem\nnode/node.key\nnode/node.pem\n")
             try setup.succeed("cat prod/ca.pem other/ca.pem | cmp - node/ca.pem")

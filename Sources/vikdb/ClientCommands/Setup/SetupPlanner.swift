@@ -80,9 +80,10 @@ package struct SetupPlanner {
         guard let first = due.first else { return nil }
         if let restarting, let failure = failures[restarting] { return .failure(failure) }
         guard survey.leader != nil else {
-            // Without a leader there is no majority to lose. One that has moved may not respond before its restart.
-            let unseen: String? = reports.values.compactMap(\.leaderId).first { inventory[$0]?.formerAddress == nil }
-            return unseen.map { .failure(failures[$0] ?? .restartCostsMajority(first.name)) } ?? .success(first)
+            // Without a leader there is no majority to lose, and nodes that all learn the moves find a new one.
+            let isLeaderless: Bool = !reports.isEmpty && nodesWithLeader.isEmpty
+            if isLeaderless || inventory.toldOfMoves.count == inventory.members.count { return .success(first) }
+            return .failure(inventory.members.compactMap { failures[$0.name] }.first ?? .noLeader)
         }
         let free: Inventory.Node? = due.first { !survey.links.isNeeded($0.name, recentIndex: recentIndex) }
         return free.map { .success($0) } ?? .failure(.restartCostsMajority(first.name))

@@ -313,6 +313,7 @@ paths:
             `body`, and `retry_after` in seconds if a retry may succeed soon.
           content:
             application/x-ndjson:
+              schema: {type: string}
               example: |
                 {"position":0,"status":200,"body":{"success":true,"message":"key stored successfully","version":3}}
                 {"position":1,"status":200,"body":{"success":true,"message":"key deleted successfully","version":4}}

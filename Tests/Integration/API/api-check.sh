@@ -52,8 +52,10 @@ fail() {
     || fail validator.log "docs/openapi.yaml is not valid OpenAPI"
 
 # The generator looks for ruff in PATH. It reports an operation or a schema that it leaves out only as a warning.
+# The generator has no type for JSON lines, in which /kv/multi responds.
+echo 'content_type_overrides: {application/x-ndjson: text/plain}' >"$work/generator.yaml"
 PATH=$tools/bin:$PATH openapi-python-client generate --path "$document" --meta none --fail-on-warning \
-    --output-path "$work/vikdb_client" >"$work/generator.log" 2>&1 \
+    --config "$work/generator.yaml" --output-path "$work/vikdb_client" >"$work/generator.log" 2>&1 \
     || fail generator.log "openapi-python-client cannot generate a complete client from docs/openapi.yaml"
 
 port=$("$tools/bin/python" - <<'END'

@@ -544,16 +544,23 @@ def test_the_timeout_ends_a_group_whose_response_only_trickles(start, proxy):
         if not exchange.is_group:
             return exchange.send(response)
         exchange.begin(response)
-        while not is_over.wait(0.02):
-            exchange.write(b" ")
+        for line in response.lines:
+            exchange.write(line)
+            is_over.wait(0.3)
+        exchange.end()
 
     def trial():
-        begin(client, calls := calls_on(keys := new_keys(), "add:{}"))
-        finish(client, calls)
-        return proxy.groups(keys)
+        keys = new_keys(32)
+        begin(client, calls := calls_on(keys, "add:{}"))
+        results = dict(zip(keys, finish(client, calls), strict=True))
+        # Their last lines come long after the timeout.
+        large = [group for group in proxy.groups(keys) if len(group.keys) >= 16]
+        assert not any(all(results[key].isdigit() for key in group.keys) for group in large)
+        return large
 
     proxy.serve, is_over = trickle, threading.Event()
-    client = start([proxy.url], timeout=0.5)
+    # With less, Go gives each call a timer of its own.
+    client = start([proxy.url], timeout=3)
     try:
         repeat_until_true(trial)
     finally:

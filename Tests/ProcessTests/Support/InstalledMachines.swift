@@ -73,7 +73,8 @@ final class InstalledMachines {
         let host = network.address(number)
         try succeed(
             """
-            mkdir -p bin machine\(number)/run/sshd
+            mkdir -p bin
+            mkdir -p -m 755 machine\(number)/run/sshd
             [ -e key ] || ssh-keygen -q -t ed25519 -N '' -f key
             echo "\(host) $(cat key.pub)" >> known_hosts
             printf 'User root\\nIdentityFile %s/key\\nUserKnownHostsFile %s/known_hosts\\n' "$PWD" "$PWD" > ssh_config

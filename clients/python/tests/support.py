@@ -113,6 +113,7 @@ class FakeNode:
     def __init__(self, responses):
         self.requests = []
         self._responses = list(responses)
+        self._lock = threading.Lock()
         self._stopping = threading.Event()
         node = self
 
@@ -137,8 +138,9 @@ class FakeNode:
         self._server.server_close()
 
     def _respond(self, request):
-        self.requests.append(request)
-        reply = self._responses[min(len(self.requests), len(self._responses)) - 1]
+        with self._lock:
+            self.requests.append(request)
+            reply = self._responses[min(len(self.requests), len(self._responses)) - 1]
         if callable(reply):
             reply = reply(request)
         if reply is HANG_UP:

@@ -9,7 +9,19 @@ import threading
 import weakref
 
 import pytest
-from support import AUTHORITY, HANG_UP, IDENTITY, PATIENCE, Reply, eventually, failure, relay, success, tickets
+from support import (
+    AUTHORITY,
+    HANG_UP,
+    IDENTITY,
+    PATIENCE,
+    FakeNode,
+    Reply,
+    eventually,
+    failure,
+    relay,
+    success,
+    tickets,
+)
 
 import vikdb
 from vikdb import _groups, _retry, _router, _turnstile, txn
@@ -21,6 +33,19 @@ def patient(monkeypatch):
     """Of the calls that begin together, the first then goes alone and the others in one group, on any machine."""
     monkeypatch.setattr(_groups, "LANE_TIME", PATIENCE)
     monkeypatch.setattr(_router, "MAX_SILENCE", PATIENCE)
+
+
+@pytest.fixture(autouse=True)
+def lone_call_arrives_first(monkeypatch):
+    """The first call and the group behind it travel at once, but the scripts of fake nodes assume an order."""
+    respond = FakeNode._respond
+
+    def respond_in_order(node, request):
+        if request.path.startswith(("/kv/txn", "/kv/multi")):
+            eventually(lambda: node.requests)
+        respond(node, request)
+
+    monkeypatch.setattr(FakeNode, "_respond", respond_in_order)
 
 
 @pytest.fixture

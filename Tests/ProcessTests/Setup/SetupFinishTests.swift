@@ -27,7 +27,7 @@ extension ProcessTests {
             try setup.succeed("vikdb token mode off -token-file prod/root.token \(flags)")
             try setup.succeed("vikdb put key value \(flags); vikdb token create early -allow admin \(flags)")
             let run = try setup.finish()
-            #expect(run.output.contains("has keys already"))
+            #expect(run.output.contains("has keys already") && run.output.contains("was open"))
             #expect(run.errors.contains("vikdb token delete early") && !run.errors.contains("delete admin"))
         }
 

@@ -73,7 +73,9 @@ extension ProcessTests {
         @Test func anotherClusterIsRecordedOnlyWhenItIsAdopted() throws {
             try setup.succeed("sed -i 's/\"id\" : \"/&0/' prod/inventory.json")
             #expect(try setup.shell.run("vikdb setup finish prod -timeout 100s").errors.contains("is neither the one"))
-            try setup.succeed("vikdb setup finish prod -adopt -timeout 100s")
+            try setup.administer("token create app -allow metrics")
+            let adoption = try setup.succeed("vikdb setup finish prod -adopt -timeout 100s")
+            #expect(adoption.errors.contains("vikdb token delete app") && !adoption.errors.contains("open"))
             try setup.finish()
         }
     }

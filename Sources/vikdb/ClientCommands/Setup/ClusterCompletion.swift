@@ -160,19 +160,16 @@ struct ClusterCompletion {
         let isOpen: Bool = try await db.tokenMode() != .enforce
         if isOpen { try await db.setTokenMode(.enforce) }
         // Only now is it too late for anybody else to add one. That person may have enforced tokens too.
+        let risk: String = isOpen ? ", since the cluster was open to any client" : ""
         for token in try await db.tokens() where token.name != admin {
             warnings.append(
-                "the access token \(token.name) (\(token.rights.joined(separator: ", "))) exists already, and any "
-                    + "client can create one in an open cluster. Unless it is yours, run: "
-                    + "vikdb token delete \(token.name.shellQuoted)")
+                "the access token \(token.name) (\(token.rights.joined(separator: ", "))) exists already. Check that "
+                    + "it is yours\(risk). If not, run: vikdb token delete \(token.name.shellQuoted)")
         }
         let hasKeys = try await db.scan().keysOnly().pageSize(1).contains { _ in true }
         try update { $0.isSecured = true }
         var line: String = done + (isOpen ? ", and enforced access tokens." : ".")
-        if hasKeys {
-            line +=
-                " The cluster has keys already. Check that they are yours, since any client can write to an open cluster."
-        }
+        if hasKeys { line += " The cluster has keys already. Check that they are yours\(risk)." }
         try StandardOutput.write(line: line)
     }
 

@@ -46,6 +46,7 @@ struct NodeBundle {
     private static let checksumPrefix: String = "sha256 = "
 
     var text: [UInt8] {
+        let predecessors: String = credentials.predecessors.joined(separator: ",")
         let settings = """
             node-id = \(nodeName)
             address = \(address)
@@ -53,7 +54,7 @@ struct NodeBundle {
             \(start.rawValue) = \(peers.map(\.description).joined(separator: ","))
             secured = \(isSecured)
             \(movesLine ?? "")
-            \(credentials.predecessors.isEmpty ? "" : "predecessors = " + credentials.predecessors.joined(separator: ","))
+            \(predecessors.isEmpty ? "" : "predecessors = " + predecessors)
             \(credentials.stage == .replace ? "" : "rotation = \(credentials.stage)")
             """
         var sections: [(name: String, content: [UInt8])] = [

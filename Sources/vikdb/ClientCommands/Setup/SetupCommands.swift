@@ -218,8 +218,8 @@ struct SetupMoveCommand: Subcommand {
             var inventory: Inventory = try directory.inventory()
             guard inventory.hasStarted else {
                 throw CommandFailure(
-                    "the cluster has not run yet: run vikdb setup apply \(directory.name.shellQuoted), or create it anew"
-                )
+                    "the cluster has not run yet: run vikdb setup apply \(directory.name.shellQuoted), or create "
+                        + "it anew")
             }
             let wasMoving: Bool = inventory.members.contains { $0.name == nodeName && $0.formerAddress != nil }
             let told: [String] = wasMoving ? inventory.toldOfMoves.map(\.name) : []

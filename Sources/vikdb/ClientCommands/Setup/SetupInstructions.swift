@@ -54,7 +54,8 @@ struct SetupInstructions {
     }
 
     static func localInstallCommand(for node: Inventory.Node, in directory: SetupDirectory) -> String {
-        "vikdb setup install \(directory.bundlePath(of: node).shellQuoted) -into \(directory.path(node.name).shellQuoted)"
+        "vikdb setup install \(directory.bundlePath(of: node).shellQuoted) "
+            + "-into \(directory.path(node.name).shellQuoted)"
     }
 
     /// - Parameter told: the nodes whose bundles had a move of this node before.

@@ -19,6 +19,9 @@ enum SampleRequests {
     private static let keys: [[String]] = [
         ["PUT /kv/YQ==?forward=true\nIf-None-Match: *\n\n" + #"{"value":"Yg==","ttl":5}"#, "GET /kv/YQ==?min_index=2"],
         [put, "PUT /raw/f/a?keep_ttl=true\nIf-Match: \"2\"\nIdempotency-Key: k\nIdempotency-Since: 1\n\n2"],
+        ["1", "1", "2"].map { number in
+            "PUT /raw/f/a\nIdempotency-Key: slot.3b241101e2bb42558caf4136c566a962.\(number).9f86d081884c7d65\n\n1"
+        },
         [put, "POST /raw/f/a?increment=-5&ttl=9", "GET /raw/f/?consistency=stale", "DELETE /raw/f/a\nIf-Match: *"],
         [put, "GET /raw/f/a?wait=1\nIf-None-Match: \"1\"\nAuthorization: Basic YTpi", "HEAD /raw/f/a"],
         ["POST /kv/batch\n\n" + #"{"keys":["YQ==","Yg=="],"values":["","AA=="],"ttl":60}"#],
@@ -73,6 +76,7 @@ enum SampleRequests {
             "POST /auth/tokens/shop/rotation", "POST /auth/tokens/shop/rotation/finish",
             "PUT /auth/mode\n\n" + #"{"mode":"observe"}"#, "DELETE /auth/tokens/shop", "GET /auth/tokens?limit=5",
         ],
+        ["POST /auth/tokens\n\n" + #"{"name":"ci","allow":["metrics"],"ttl":60}"#, "GET /auth/tokens"],
     ]
 
     private static let etcd: [[String]] = [

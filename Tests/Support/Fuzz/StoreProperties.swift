@@ -10,7 +10,7 @@ import VikWire
 /// One file of a store is replaced by the input. `vikdb dump` and `vikdb check` must survive it. If the check finds no
 /// damage, a node must find none either.
 enum StoreProperties {
-    private static let fixture: String = "store-log1-tables13-manifest1/alone"
+    private static let fixture: String = "store-log1-tables15-manifest1-tokens/alone"
     private static let hardStateCopyBytes: Int = 64
     private static let hardStateBlockBytes: Int = 4_096
 

@@ -333,7 +333,10 @@ final class StoreMaker {
     private static func tokenCommand(_ index: LogIndex) -> TokenCommand {
         let secret = TokenSecret(text: "secret \(index)".utf8).hashes
         return switch index {
-        case 13: .create(name: "app", secret, Rights([.read([]), .write(Array("key".utf8)), .metrics]))
+        case 13:
+            .createDated(
+                name: "app", secret, Rights([.read([]), .write(Array("key".utf8)), .metrics]),
+                TokenCommand.Dating(time: UnixTime(seconds: 1_800_000_000), seconds: 3_600))
         case 33: .beginRotation(name: "app", secret)
         case 53: .create(name: "ops", secret, Rights([.admin, .history([]), .backup]))
         default: .setMode(.observe)

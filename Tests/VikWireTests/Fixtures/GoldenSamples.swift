@@ -151,7 +151,17 @@ enum GoldenSamples {
             ("configuration-fifteen", .configuration(fifteen)),
         ] + messages + ofVersion2 + questions + ofVersion3 + ofVersion4 + ofVersion5 + ofVersion6 + ofVersion7
         + health + ofVersion8 + ofVersion9 + ofVersion10 + ofVersion11 + ofVersion12 + checks + members
-        + ofVersion13 + ofVersion14
+        + ofVersion13 + ofVersion14 + expiringTokens
+
+    private static let expiringTokens: [(name: String, value: GoldenValue)] = {
+        func creation(seconds: UInt32) -> GoldenValue {
+            let secret = SecretHashes(secret: Array(0..<32), session: Array(32..<64))
+            let dating = TokenCommand.Dating(time: UnixTime(seconds: 1_800_000_000), seconds: seconds)
+            let proposal = Proposal(.createDated(name: "ci", secret, Rights([.read([])]), dating))
+            return .entry(Entry(index: 1_003, term: 7, kind: proposal.kind, payload: proposal.payload))
+        }
+        return [("entry-token-expiring", creation(seconds: 3_600)), ("entry-token-permanent", creation(seconds: 0))]
+    }()
 
     private static let ofVersion14: [(name: String, value: GoldenValue)] = [
         ("configuration-level-14", .configuration(configuration.raising(to: .slots))),

@@ -19,7 +19,7 @@ struct GoldenTests {
     private static let golden = [
         "protocol-1", "protocol-2", "protocol-2-questions", "protocol-3", "protocol-4", "protocol-5", "protocol-6",
         "protocol-7", "protocol-7-health", "protocol-8", "protocol-9", "protocol-10", "protocol-11", "protocol-12",
-        "protocol-12-checks", "protocol-12-members", "protocol-13", "protocol-14",
+        "protocol-12-checks", "protocol-12-members", "protocol-13", "protocol-14", "protocol-14-tokens",
     ].map(Fixtures.folder).flatMap(GoldenFile.read)
 
     @Test func theFileHasAllOfThem() {

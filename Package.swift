@@ -5,8 +5,8 @@ import PackageDescription
 /// Set by `make`. Packages that depend on this one choose their own versions of the dependencies.
 let isPinned = Context.environment["VIKDB_PINNED"] == "1"
 
-// Another compiler's new warning must not break a user's build. CI sets VIKDB_STRICT.
-#if compiler(>=6.3) && !compiler(>=6.4)
+// Another compiler's new warning must not break a user's build, even in a patch release. CI sets VIKDB_STRICT.
+#if compiler(>=6.3.1) && !compiler(>=6.3.2)
     let warningsAreErrors = true
 #else
     let warningsAreErrors = Context.environment["VIKDB_STRICT"] == "1"

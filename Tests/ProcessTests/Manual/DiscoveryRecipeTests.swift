@@ -12,12 +12,13 @@ extension ProcessTests {
         }
 
         /// Shell functions. `instance` starts a web server, and registers it for as long as its file `health` exists.
+        /// A check is killed after `-every`, so that is longer than a stall of the machine.
         private static let functions = #"""
             trap 'kill $(jobs -p) $(cat nginx.pid 2>/dev/null) 2>/dev/null; wait' EXIT
             instance() {
                 mkdir $1; echo ok >$1/health; : >$1/metrics
                 python3 -m http.server -b 127.0.0.1 -d $1 $1 >/dev/null 2>&1 &
-                vikdb register services/web/$1 127.0.0.1:$1 -ttl 5s -every 1s -timeout 1m \
+                vikdb register services/web/$1 127.0.0.1:$1 -ttl 5s -every 4s -timeout 1m \
                     -check "curl -fsS http://127.0.0.1:$1/health" &
             }
 

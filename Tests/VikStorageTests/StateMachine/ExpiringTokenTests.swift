@@ -1,3 +1,4 @@
+import NIOCore
 import Testing
 import VikNetwork
 import VikStorage
@@ -10,6 +11,8 @@ import VikWire
     @Test func theRecordsFollowTheModel() throws {
         var random = Seeds.announced()
         let engine = try Engine.open()
+        // No cluster's first entry creates a token, which would get the root token's id.
+        _ = try engine.apply([Entry(index: 1, term: 1, kind: .noOp, payload: ByteBuffer())])
         var model = ClusterModel()
         for _ in 0..<500 {
             let command = TokenCommand.random(&random, mayExpire: true)

@@ -119,7 +119,8 @@ extension ProcessTests {
             #expect(try node.client().request("GET", "/health").status == 503)
             node.signal(SIGTERM)
             #expect(try node.waitForExit() == .code(1))
-            #expect(node.log.contains("stopped without waiting for a job of the log lane"), "\(node.log)")
+            // After a stall of the machine, it names other work too.
+            #expect(node.log.contains(/stopped without waiting for .*a job of the log lane/), "\(node.log)")
             disk.end(at: node)
             try node.start()
             try node.waitUntilReady()

@@ -71,14 +71,26 @@ final class InstalledMachines {
     func boot(_ number: Int, hasPackage: Bool = true) throws {
         let root = shell.path("machine\(number)")
         let host = network.address(number)
+        try succeed("mkdir -p bin")
+        // If a stall freezes sshd before the login, its sandbox kills it for the system call that resumes the wait.
+        TextFile.write(
+            """
+            #!/bin/sh
+            errors=\(shell.path("ssh-errors")).$$
+            for attempt in 1 2 3; do
+                /usr/bin/ssh -F \(shell.path("ssh_config")) "$@" 2> "$errors"
+                status=$?
+                grep -qE '^Connection (reset|closed) by' "$errors" || break
+            done
+            cat "$errors" >&2
+            exit $status
+            """, to: shell.path("bin/ssh"))
         try succeed(
             """
-            mkdir -p bin
             mkdir -p -m 755 machine\(number)/run/sshd
             [ -e key ] || ssh-keygen -q -t ed25519 -N '' -f key
             echo "\(host) $(cat key.pub)" >> known_hosts
             printf 'User root\\nIdentityFile %s/key\\nUserKnownHostsFile %s/known_hosts\\n' "$PWD" "$PWD" > ssh_config
-            printf '#!/bin/sh\\nexec %s -F %s/ssh_config "$@"\\n' "$(command -v ssh)" "$PWD" > bin/ssh
             chmod +x bin/ssh
             grep -q sshd \(root)/etc/passwd || echo 'sshd:x:1:1::/:/bin/false' >> \(root)/etc/passwd
             echo 'case $1 in *start) touch /run/start; esac' >> \(root)/bin/systemctl

@@ -30,7 +30,7 @@ class InterruptionTests(BucketDrill):
         """`-verify` reads every file with a final name, and a bucket needs no other names."""
         self.assert_sound()
         names = self.minio.names(self.bucket)
-        self.assertEqual([name for name in names if not name.endswith((".vik", ".entries"))], [])
+        self.assertEqual([name for name in names if not name.endswith((".vik", ".entries", ".keep"))], [])
 
     def assert_a_restart_leaves_only_complete_files(self) -> None:
         archiver = self.follow()

@@ -17,9 +17,12 @@ enum ArchiveProperties {
         let backup = try #require(files.filter { $0.file.backupTime != nil }.dropFirst().first)
         let history: [UInt8] = runs.filter { $0.previous.index >= backup.file.last.index }
             .flatMap { $0.entries.flatMap(\.bytes.readableBytesView) }
+        // The state's time follows the cluster's clock, which may pass the last year that a backup can name.
+        let longestTerm = ClockEntry(served: .milliseconds(WireLimits.maxTime)).encoded()
+        let farFuture = Array(Entry(index: 1, term: 1, kind: .clock, payload: longestTerm).bytes.readableBytesView)
         return [
             name(files.map(\.file.path)), format(runFiles + uncompressed),
-            replay([history] + WireProperties.payloads(named: "entry"), after: backup.file, backup.bytes),
+            replay([history, farFuture] + WireProperties.payloads(named: "entry"), after: backup.file, backup.bytes),
         ]
     }
 

@@ -122,7 +122,7 @@ package final class ReplayedState {
         }
         // The clock of an idle cluster goes on without labels.
         let time: UnixTime = label.time.adding(.seconds(clock.duration(since: label.clock).seconds))
-        let header = BackupHeader(clusterID: cluster, time: time, isStale: false)
+        let header = BackupHeader(clusterID: cluster, time: min(time, .latest), isStale: false)
         let stream = BackupStream(
             engine.snapshotReader(), header, term: last.term, transfer: 1,
             chunkBytes: WireLimits.targetSnapshotChunkBytes, compresses: false)

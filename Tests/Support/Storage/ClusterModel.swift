@@ -169,7 +169,8 @@ package struct ClusterModel {
             return last.key == key.bytes ? last.replay(for: key) : Decision(.keySuperseded)
         }
         let list: WritableKeyPath<ClusterModel, RunList> = slot == nil ? \.keys : \.slots
-        guard !self[keyPath: list].mayHaveForgotten(since: key.since, by: principal?.token) else {
+        let lists = [self[keyPath: list], keys]
+        guard !lists.contains(where: { $0.mayHaveForgotten(since: key.since, by: principal?.token) }) else {
             return Decision(.keyForgotten)
         }
         let owner = principal?.isEnforced == true ? principal?.token : nil

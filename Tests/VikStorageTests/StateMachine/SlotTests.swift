@@ -108,6 +108,15 @@ import VikWire
         #expect(store.counts == [1, 1])
     }
 
+    @Test func aWriteThatWasForgottenBeforeTheLevelRoseDoesNotRunAgain() throws {
+        let store = try Store(level: .safeDefaults)
+        #expect(try store.write(slot(1), since: 1) == .ran)
+        try store.wait(minutes: 25 * 60)
+        try store.raise(to: .slots)
+        #expect(try store.write(slot(1), since: 1) == .rejected(.keyForgotten))
+        #expect(try store.write(slot(1, 2), since: store.engine.appliedIndex) == .ran)
+    }
+
     @Test(arguments: [nil, 2] as [TokenID?], [nil, 3] as [TokenID?])
     func aSlotIsFoundWhateverTheToken(first: TokenID?, second: TokenID?) throws {
         let store = try Store()

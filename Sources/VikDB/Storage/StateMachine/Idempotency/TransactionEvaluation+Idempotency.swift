@@ -54,7 +54,10 @@ extension TransactionEvaluation {
             guard let first = last.run else { throw .damagedRecord("a slot") }
             return first.replay(for: key)
         }
-        guard try !mayHaveForgotten(key, in: .slots) else { return Decision(.keyForgotten) }
+        // Before the cluster had slots, an attempt was remembered among the ordinary keys.
+        guard try !mayHaveForgotten(key, in: .slots), try !mayHaveForgotten(key, in: .keys) else {
+            return Decision(.keyForgotten)
+        }
         let room: Room? = last == nil ? try findRoom(in: .slots, key.memory) : nil
         guard last != nil || room != nil else { return Decision(.tooManyKeys) }
         let decision = try write(&self)

@@ -3,7 +3,7 @@ import VikWire
 
 /// The committed time labels, and the states that a node may return for a time. It searches them one by one, and shares
 /// no code with the node.
-struct TimeModel {
+struct TimeModel: CustomStringConvertible {
     private var commands: [(index: LogIndex, command: HistoryCommand)] = []
 
     private struct Label {
@@ -14,6 +14,11 @@ struct TimeModel {
     }
 
     var labelCount: Int { commands.count }
+
+    var description: String {
+        labels(through: .max).map { "\($0.index): \($0.time)" + ($0.beginsRun ? " (new run)" : "") }
+            .joined(separator: ", ")
+    }
 
     mutating func note(_ command: HistoryCommand, at index: LogIndex) { commands.append((index, command)) }
 

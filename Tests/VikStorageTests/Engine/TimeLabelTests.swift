@@ -59,6 +59,22 @@ struct TimeLabelTests {
         #expect(try states(at: 3_705) == [ahead, corrected])
     }
 
+    @Test mutating func periodThatEndsEarlierInTheLogThanItBeginsIsAmbiguous() throws {
+        let end = try write(at: 104, .newLeader)
+        try write(at: 105)
+        try write(at: 9_000, .newLeader)
+        let start = try write(at: 103, .clockStep)
+        try write(at: 104)
+        try #require(try states(at: 104) == [start] && states(at: 105) == [end])
+
+        var changes = VersionQuery(KeyRange(prefix: []), limit: 10, maxBytes: 1_000)
+        changes.since = .time(UnixTime(seconds: 104))
+        let query = HistoryQuery(.versions(changes), at: .time(UnixTime(seconds: 105)))
+        let result = try engine.execute(query, in: engine.view(), isStale: false)
+        let candidates = if case .ambiguous(_, let candidates) = result { candidates } else { [CandidateState]() }
+        #expect(candidates.map(\.index) == [end, start])
+    }
+
     @Test mutating func timeBetweenTwoLeadersIsAnswered() throws {
         let first = try write(at: 100, .newLeader)
         try write(at: 900, .newLeader)

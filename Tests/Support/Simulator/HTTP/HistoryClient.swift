@@ -101,7 +101,7 @@ final class HistoryClient {
                 // A stale node may know that the time has passed from the next label alone.
                 let applied = Array(floor...committed) + (isStale ? [index + 1] : [])
                 if !applied.contains(where: { workload.model.labels.allows(index, at: time, applied: $0) }) {
-                    return "which is not the state at that time"
+                    return "which is not the state at that time, given the labels \(workload.model.labels)"
                 }
                 if point == .withinSecond(time), let change = change(to: prefix, after: index, within: time, floor) {
                     return "although entry \(change) changed the keys within that second"

@@ -48,6 +48,13 @@ struct PointResolver {
         return try timeline.extent(oldest: oldest)
     }
 
+    /// - Parameter states: what a time may stand for, oldest first.
+    func ambiguity(between states: [LogIndex]) throws(StorageError) -> HistoryResult {
+        var timeline = try HistoryTimeline(view)
+        let candidates: [CandidateState] = try timeline.candidates(states.filter { $0 >= oldest })
+        return candidates.isEmpty ? .gone(try extent()) : .ambiguous(try extent(), candidates: candidates)
+    }
+
     private func resolve(_ time: UnixTime) throws(StorageError) -> Result<LogIndex, HistoryResult> {
         var timeline = try HistoryTimeline(view)
         let index: LogIndex
@@ -57,9 +64,7 @@ struct PointResolver {
         case .afterLastLabel: index = view.index
         case .beforeFirstLabel where try beginsAtFounding(&timeline): return .success(0)
         case .beforeFirstLabel: return .failure(.gone(try extent()))
-        case .ambiguous(let states):
-            let candidates = try timeline.candidates(states.filter { $0 >= oldest })
-            return .failure(candidates.isEmpty ? .gone(try extent()) : .ambiguous(try extent(), candidates: candidates))
+        case .ambiguous(let states): return .failure(try ambiguity(between: states))
         }
         // A state from before a restore is gone too, since a backup includes no history.
         guard index >= oldest, try timeline.labelSinceRestore(of: index) != nil else {

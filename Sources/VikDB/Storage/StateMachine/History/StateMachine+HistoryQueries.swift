@@ -25,6 +25,9 @@ extension StateMachine {
             if let required = versions.oldest, required < page.extent.oldest { return .gone(page.extent) }
             if let point = versions.since {
                 switch try points.resolve(point) {
+                case .success(let since) where since > index && point.isEarlierTime(than: query.point):
+                    // A clock was set back in between. An empty page would claim that nothing has changed.
+                    return try points.ambiguity(between: [index, since])
                 case .success(let since): page.since = min(since, index)
                 case .failure(let result): return result
                 }
@@ -61,5 +64,12 @@ extension StateMachine {
                 page.items[position].before = before
             }
         }
+    }
+}
+
+extension HistoryPoint {
+    fileprivate func isEarlierTime(than other: HistoryPoint?) -> Bool {
+        guard let second, let otherSecond = other?.second else { return false }
+        return second < otherSecond
     }
 }

@@ -157,6 +157,28 @@ extension ScenarioTests {
         #expect(simulation.violation == nil)
     }
 
+    @Test(arguments: 1...4 as ClosedRange<UInt64>)
+    func installedFounderCanMoveBeforeItsFirstEntry(seed: UInt64) throws {
+        let simulation = cluster(3, seed: seed)
+        simulation.installFounders()
+        for sender in 0..<3 { simulation.cutAppends(from: sender, to: others(simulation, than: sender)) }
+        simulation.startAll()
+        func hasEntries(_ position: Int) -> Bool { simulation.core(of: position)?.lastIndex ?? 0 > 0 }
+        try #require(simulation.run(within: 20 * Self.electionTime) { (0..<3).contains(where: hasEntries) })
+        let moving = simulation.nodes[try #require((0..<3).first { !hasEntries($0) })]
+        simulation.crash(moving, restartAfter: nil)
+        simulation.healAppends()
+        simulation.run(for: 10 * Self.electionTime)
+        let leader = try #require(simulation.awaitLeader())
+        writeEverywhere(at: leader, simulation)
+        #expect(simulation.change(.setMember(nodeName: moving.name, address: "new:1", becomesVoter: true), at: leader))
+
+        simulation.start(moving, changing: moving.replicationAddress, to: "new:1")
+        simulation.run(for: 10 * Self.electionTime)
+        #expect(simulation.core(of: moving.position)?.lastIndex == simulation.core(of: leader)?.lastIndex)
+        #expect(simulation.listeningAddress(of: moving) == "new:1" && simulation.violation == nil)
+    }
+
     @Test(arguments: 1...4 as ClosedRange<UInt64>) func laggingNodeLearnsOfItsOwnMove(seed: UInt64) throws {
         let simulation = cluster(3, seed: seed)
         let leader = try #require(simulation.startCluster())

@@ -5,7 +5,7 @@ import VikNode
 import VikTestSupport
 import VikWire
 
-/// Compares the planner with the decisions of release 0.10.0, which `start-decisions.txt` lists.
+/// Compares the planner with the decisions that `start-decisions.txt` lists.
 @Suite struct StartPlannerTests {
     static let own = try! HostPort.parse("a:1")
     static let others = try! ["b:1", "c:1"].map { try HostPort.parse($0) }

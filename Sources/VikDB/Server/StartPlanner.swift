@@ -156,12 +156,15 @@ package struct StartPlanner {
             }
             guard let stored else {
                 question.mayLackDisk = true
-                return try foundersFlag(flags) == nil ? question : nil
+                return try foundersFlag(flags) == nil || hasFounderMoved ? question : nil
             }
             // It may have stopped before its log reached the entry that added it.
             return try storedMember(named: nodeName, in: stored) == nil ? question : nil
         }
     }
+
+    /// Whether `-new-addresses` outdates the founders file. The cluster exists then, and rejects the old address.
+    private var hasFounderMoved: Bool { founders?.addresses.contains(where: addressChanges.replaces) ?? false }
 
     /// This node, if it is a founder with `-join` that the bootstrap skipped, and its log has neither its name nor its
     /// store yet. Only the founders file proves that: a later member may have the address, and be replaying the log.

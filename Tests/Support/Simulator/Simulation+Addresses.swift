@@ -61,7 +61,9 @@ extension Simulation {
         let node = process.node
         let core = process.shell.core
         let known = [core.configuration, core.committedConfiguration?.configuration].flatMap { $0?.members ?? [] }
-        let changes = (known + process.shell.knownPeers).compactMap { member -> (HostPort, HostPort)? in
+        // An empty log does not name the node itself.
+        let own = known.isEmpty ? [Member(id: node.member, store: .zero, address: process.address, nodeName: "")] : []
+        let changes = (known + own + process.shell.knownPeers).compactMap { member -> (HostPort, HostPort)? in
             guard let new = addresses[member.id], !addresses.values.contains(member.address) else { return nil }
             return (try! HostPort.parse(member.address), try! HostPort.parse(new))
         }

@@ -22,6 +22,8 @@ package struct AddressChanges: Equatable, Sendable {
 
     var areMade: Bool { madeAt.count == new.count }
 
+    package func replaces(_ address: HostPort) -> Bool { new[address.canonical] != nil }
+
     /// The changes that apply to the configuration at `index`.
     package func inEffect(at index: LogIndex) -> AddressChanges {
         guard !madeAt.isEmpty else { return self }

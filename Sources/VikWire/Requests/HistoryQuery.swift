@@ -95,6 +95,8 @@ package struct VersionQuery: Equatable, Sendable {
     package var from: LogIndex?
     /// Only later changes count. Nil also includes the versions of the oldest state.
     package var since: HistoryPoint?
+    /// Whether ``since`` and the query's point stand for two times in that order, even if they are indexes by now.
+    package var isPeriod: Bool = false
     /// The query fails unless the node's history reaches back to this state.
     package var oldest: LogIndex?
     package var selection = Selection.all

@@ -69,6 +69,7 @@ struct TimeLabelTests {
 
         var changes = VersionQuery(KeyRange(prefix: []), limit: 10, maxBytes: 1_000)
         changes.since = .time(UnixTime(seconds: 104))
+        changes.isPeriod = true
         let query = HistoryQuery(.versions(changes), at: .time(UnixTime(seconds: 105)))
         let result = try engine.execute(query, in: engine.view(), isStale: false)
         let candidates = if case .ambiguous(_, let candidates) = result { candidates } else { [CandidateState]() }

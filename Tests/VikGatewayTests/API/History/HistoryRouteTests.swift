@@ -102,6 +102,22 @@ import VikWire
         }
     }
 
+    @Test(arguments: ["", ".5"], ["", ".5"])
+    func diffAcrossAClockThatWasSetBackIsRejected(sinceFraction: String, atFraction: String) throws {
+        try withClockedNode { node, seconds in
+            for (time, value) in [
+                (1_800_000_000, "a"), (1_800_000_002, "b"), (1_700_000_000, "c"), (1_700_000_002, "d"),
+            ] {
+                seconds.change { $0 = numericCast(time) }
+                try node.put("k", value)
+            }
+            let (since, at) = ("@1700000001" + sinceFraction, "@1800000001" + atFraction)
+            #expect(try [since, at].map { try get(node, "/raw/k?at=" + $0).text } == ["c", "a"])
+            let response = try get(node, "/history/diff?key=k&since=\(since)&at=\(at)")
+            #expect(response.status == 410 && response.text.contains("clock was wrong"), "\(response.text)")
+        }
+    }
+
     @Test func fractionIsRejectedForAChangeBeyondTheFirstPageOfHistory() throws {
         try withClockedNode { node, seconds in
             for batch in 0..<30 {

@@ -54,6 +54,7 @@ struct HistoryRequest {
                 false
             }
         if isReversed { throw .malformed("\"since\" is later than \"at\"") }
+        query.isPeriod = query.since?.second != nil && at?.second != nil
     }
 
     private mutating func setKeys(_ keys: [String: [UInt8]]) throws(HTTPFailure) {

@@ -17,6 +17,7 @@ extension RequestStep {
         guard case .withinSecond(let second) = point else { return try then(point, context) }
         var changes = VersionQuery(keys, limit: context.limits.maxRangeLimit, maxBytes: context.limits.maxRangeBytes)
         changes.since = .time(second)
+        changes.isPeriod = true
         changes.isKeysOnly = true
         changes.includesLifetimes = true
         let end: HistoryPoint = .time(second.adding(.seconds(1)))

@@ -25,7 +25,7 @@ extension StateMachine {
             if let required = versions.oldest, required < page.extent.oldest { return .gone(page.extent) }
             if let point = versions.since {
                 switch try points.resolve(point) {
-                case .success(let since) where since > index && point.isEarlierTime(than: query.point):
+                case .success(let since) where since > index && versions.isPeriod:
                     // A clock was set back in between. An empty page would claim that nothing has changed.
                     return try points.ambiguity(between: [index, since])
                 case .success(let since): page.since = min(since, index)
@@ -64,12 +64,5 @@ extension StateMachine {
                 page.items[position].before = before
             }
         }
-    }
-}
-
-extension HistoryPoint {
-    fileprivate func isEarlierTime(than other: HistoryPoint?) -> Bool {
-        guard let second, let otherSecond = other?.second else { return false }
-        return second < otherSecond
     }
 }

@@ -157,8 +157,9 @@ extension ScenarioTests {
         #expect(simulation.violation == nil)
     }
 
-    @Test(arguments: 1...4 as ClosedRange<UInt64>)
-    func installedFounderCanMoveBeforeItsFirstEntry(seed: UInt64) throws {
+    /// `vikdb setup apply` starts the node before it records the move.
+    @Test(arguments: 1...4 as ClosedRange<UInt64>, [false, true])
+    func installedFounderCanMoveBeforeItsFirstEntry(seed: UInt64, startsFirst: Bool) throws {
         let simulation = cluster(3, seed: seed)
         simulation.installFounders()
         for sender in 0..<3 { simulation.cutAppends(from: sender, to: others(simulation, than: sender)) }
@@ -171,12 +172,16 @@ extension ScenarioTests {
         simulation.run(for: 10 * Self.electionTime)
         let leader = try #require(simulation.awaitLeader())
         writeEverywhere(at: leader, simulation)
-        #expect(simulation.change(.setMember(nodeName: moving.name, address: "new:1", becomesVoter: true), at: leader))
 
+        let move = AdminRequest.setMember(nodeName: moving.name, address: "new:1", becomesVoter: true)
+        if !startsFirst { #expect(simulation.change(move, at: leader)) }
         simulation.start(moving, changing: moving.replicationAddress, to: "new:1")
         simulation.run(for: 10 * Self.electionTime)
+        #expect(simulation.listeningAddress(of: moving) == "new:1")
+        if startsFirst { #expect(simulation.change(move, at: leader)) }
+        simulation.run(for: 10 * Self.electionTime)
         #expect(simulation.core(of: moving.position)?.lastIndex == simulation.core(of: leader)?.lastIndex)
-        #expect(simulation.listeningAddress(of: moving) == "new:1" && simulation.violation == nil)
+        #expect(simulation.violation == nil)
     }
 
     @Test(arguments: 1...4 as ClosedRange<UInt64>) func laggingNodeLearnsOfItsOwnMove(seed: UInt64) throws {

@@ -164,6 +164,13 @@ import VikWire
         row.hasPrefix("join+file") && row.contains(" skipped") && !row.contains("restarted")
     }
 
+    @Test func emptyFounderAsksTheOthersAtTheirNewAddresses() throws {
+        var flags = NodeSettings.Replication(nodeName: "n1", start: .joining(.init(members: Self.others, port: 1)))
+        flags.addressChanges = AddressChanges([(Self.others[0], try HostPort.parse("b:2"))])
+        let start = Case(flags: flags, file: [Self.own] + Self.others, membersToAsk: [])
+        #expect(try Self.decide(start).hasPrefix("ask [b:2, c:1]"))
+    }
+
     /// Release 0.10.0 asked, and waited for ever if the cluster had not recorded its name.
     @Test func skippedFounderWithAFoundersFileFindsItselfByItsAddress() {
         let rows = Self.table(Self.decide).filter(Self.isSkippedFounderWithFile)

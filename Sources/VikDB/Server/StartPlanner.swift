@@ -102,7 +102,10 @@ package struct StartPlanner {
             guard stored == nil || stored?.clusterID == reply.configuration.clusterID else {
                 throw .flags("these directories belong to a different cluster from the one at -join")
             }
-            var own = try OwnMember(reply.configuration.member(reply.id)!, named: nodeName, of: reply.configuration)
+            var member: Member = reply.configuration.member(reply.id)!
+            // `vikdb setup` records a move only once the node responds at its new address.
+            if hasFounderMoved { member = addressChanges.applied(to: [member])[0] }
+            var own = try OwnMember(member, named: nodeName, of: reply.configuration)
             own.addressChanges = addressChanges
             own.joined = reply.configuration
             return .resume(own.knowing(question.members, keepsAddress: question.keepsAddress))
@@ -156,7 +159,9 @@ package struct StartPlanner {
             }
             guard let stored else {
                 question.mayLackDisk = true
-                return try foundersFlag(flags) == nil || hasFounderMoved ? question : nil
+                guard try foundersFlag(flags) != nil else { return question }
+                question.members = join.members.map(addressChanges.applied)
+                return hasFounderMoved ? question : nil
             }
             // It may have stopped before its log reached the entry that added it.
             return try storedMember(named: nodeName, in: stored) == nil ? question : nil
@@ -164,7 +169,7 @@ package struct StartPlanner {
     }
 
     /// Whether `-new-addresses` outdates the founders file. The cluster exists then, and rejects the old address.
-    private var hasFounderMoved: Bool { founders?.addresses.contains(where: addressChanges.replaces) ?? false }
+    private var hasFounderMoved: Bool { founders?.addresses.contains { addressChanges.applied(to: $0) != $0 } ?? false }
 
     /// This node, if it is a founder with `-join` that the bootstrap skipped, and its log has neither its name nor its
     /// store yet. Only the founders file proves that: a later member may have the address, and be replaying the log.

@@ -22,8 +22,6 @@ package struct AddressChanges: Equatable, Sendable {
 
     var areMade: Bool { madeAt.count == new.count }
 
-    package func replaces(_ address: HostPort) -> Bool { new[address.canonical] != nil }
-
     /// The changes that apply to the configuration at `index`.
     package func inEffect(at index: LogIndex) -> AddressChanges {
         guard !madeAt.isEmpty else { return self }
@@ -66,6 +64,8 @@ package struct AddressChanges: Equatable, Sendable {
         let known = Set(members.map { try? HostPort.parse($0.address).canonical })
         return new.filter { !known.contains($0.key) && !known.contains($0.value.canonical) }.map(\.key)
     }
+
+    package func applied(to address: HostPort) -> HostPort { new[address.canonical] ?? address }
 
     /// `members` with the changes applied.
     ///

@@ -53,6 +53,8 @@ import VikTestSupport
         let node: Node
         let members: [Int]
         let leader: Int?
+        /// A member that the leader has never heard from.
+        var nameless: Int?
 
         init(of position: Int, in nodes: [Node]) {
             let alike = nodes.indices.filter { nodes[$0].cluster == nodes[position].cluster }
@@ -66,9 +68,9 @@ import VikTestSupport
             guard node != .down else { return .failure(VikError(.unavailable, "down")) }
             let list: [[String: Any]] = members.map {
                 [
-                    "member_id": "\($0)", "node_id": "\($0)", "address": "h\($0):2", "api_url": "https://h\($0):1",
-                    "role": "voter", "leads": $0 == leader, "outgoing": ["connected": true],
-                    "incoming": ["connected": true],
+                    "member_id": "\($0)", "node_id": $0 == nameless ? "" : "\($0)", "address": "h\($0):2",
+                    "api_url": "https://h\($0):1", "role": "voter", "leads": $0 == leader,
+                    "outgoing": ["connected": true], "incoming": ["connected": true],
                 ]
             }
             var fields: [String: Any?] = [
@@ -107,6 +109,26 @@ import VikTestSupport
                 }
             }
         }
+    }
+
+    @Test func founderThatMovedBeforeItsFirstContactIsNeitherDroppedNorAddedTwice() throws {
+        let nodes: [[String: Any]] = (0..<3).map {
+            [
+                "name": "\($0)", "hosts": [$0 == 2 ? "new" : "h\($0)"], "api_port": 1, "replication_port": 2,
+                "state": "member", "replaces": [String](), "former_address": $0 == 2 ? "h2:2" : NSNull(),
+            ]
+        }
+        let inventory: Inventory = Self.decode([
+            "version": 1, "is_secured": false, "nodes": nodes, "cluster": ["id": "original", "version": 1],
+        ])
+        let responses = inventory.current.enumerated().map { position, node in
+            var view = View(of: position, in: [.current, .current, .current])
+            view.nameless = 2
+            return (node.target, position == 2 ? View(of: 2, in: [.current, .current, .empty]).result : view.result)
+        }
+        let step = SetupPlanner(inventory, ClusterSurvey(responses)).nextStep(hasTokens: false)
+        let obstacles = if case .wait(let obstacles) = step { obstacles } else { [SetupObstacle]() }
+        #expect(obstacles.contains(.movedBeforeJoining(inventory.current[2], from: "h2:2")), "\(step)")
     }
 
     @Test(.needsReleaseBuild, arguments: [1, 3, 5], Record.allCases)

@@ -101,7 +101,9 @@ extension Inventory {
         _ members: [NodeReport.Member], waiting: Set<String>, responding: Set<String> = [], keeping needed: Set<String>
     ) -> Change? {
         for node in wanted {
-            if node.formerAddress != nil, node.state == .member, responding.contains(node.name) { return .move(node) }
+            // The cluster moves a member by its name. Without one, it would get a second member.
+            let canMove: Bool = node.state == .member && node.entry(in: members)?.nodeId != ""
+            if node.formerAddress != nil, canMove, responding.contains(node.name) { return .move(node) }
             let predecessors = node.replaces.compactMap { self[$0] }.filter { $0.state == .member }
             if node.state == .planned, waiting.contains(node.name) {
                 // Two members cannot share an address. The new node answers there, so the old one is gone.
@@ -121,7 +123,8 @@ extension Inventory.Node {
         members.first { member in
             guard member.nodeId.isEmpty else { return member.nodeId == name }
             let wasMember = state == .founder || state == .member
-            return wasMember && HostPort.areSame(member.address, replicationAddress)
+            return wasMember
+                && [replicationAddress, formerAddress ?? ""].contains { HostPort.areSame(member.address, $0) }
         }
     }
 }

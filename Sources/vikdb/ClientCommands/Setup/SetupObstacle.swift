@@ -16,6 +16,7 @@ package enum SetupObstacle: Error, Equatable {
     case nameTaken(String, address: String)
     case removed(Inventory.Node)
     case lacksRestoredData(Inventory.Node)
+    case movedBeforeJoining(Inventory.Node, from: String)
     case notJoined(Inventory.Node, others: [String])
     case needsPromotion(String)
     case notServing(Inventory.Node, String)
@@ -67,6 +68,9 @@ package enum SetupObstacle: Error, Equatable {
         case .lacksRestoredData(let node):
             return "\(node.name) has started without its restored data. Let it copy the others': "
                 + "vikdb remove \(node.replicationAddress.shellQuoted) \(endpoints) && \(add(node))"
+        case .movedBeforeJoining(let node, let address):
+            return "\(node.name) has moved before the cluster has heard from it. Add it again: "
+                + "vikdb remove \(address.shellQuoted) \(endpoints) && \(add(node))"
         case .notJoined(let node, let others):
             return "\(node.name) has not joined yet. If that lasts, check that the replication ports are open in both "
                 + "directions, that \(directory.path(SetupFiles.clusterSecret)) is the members' secret, and that its "

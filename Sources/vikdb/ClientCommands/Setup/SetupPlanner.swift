@@ -128,6 +128,7 @@ package struct SetupPlanner {
     /// Why a node that responds does not yet serve as a member.
     private func obstacle(for node: Inventory.Node, _ members: [NodeReport.Member]) -> SetupObstacle? {
         guard let member = node.entry(in: members) else { return .removed(node) }
+        if member.nodeId.isEmpty, node.formerAddress != nil { return .movedBeforeJoining(node, from: member.address) }
         if waiting.contains(node.name) {
             // A restored member gets its name at its first start, and a joining node is looked up by name.
             if member.nodeId.isEmpty, inventory.isSecured { return .lacksRestoredData(node) }

@@ -10,6 +10,8 @@ archive=${1:?name the archive} prefix=${2?name a prefix to list}
 shift 2
 # 3 means intact, but with gaps.
 vikdb backup -verify "$archive" || [ $? = 3 ]
+# This fails if the directory exists, so that the end deletes nothing else.
+mkdir drill
 vikdb restore "$archive" -data-dir drill "$@"
 # The restored node enforces the cluster's access tokens, so it gets a root token of its own.
 echo "root.$(vikdb secret)" >drill.token

@@ -279,6 +279,9 @@ extension ProcessTests {
             let run = try shell.run(block)
             #expect(run.exit == .code(0) && run.output.hasSuffix("shop/open\tyes\n"), "\(run.output)\(run.errors)")
             #expect(try shell.run("ls -d drill*").output == "")
+
+            let second = try shell.run("mkdir drill; echo kept >drill/other\n" + block)
+            #expect(try second.exit != .code(0) && shell.run("cat drill/other").output == "kept\n")
         }
     }
 }

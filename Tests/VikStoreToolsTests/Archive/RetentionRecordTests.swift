@@ -69,7 +69,7 @@ import VikWire
 
     @Test func nameHasEverythingAndTheLongerOfTwoSimultaneousRecordsWins() throws {
         let stored = DirectoryStorage(
-            Fixtures.folder("retention-record-1").path(), fileSystem: PosixFileSystem(), isReadOnly: true)
+            Fixtures.folder("retention-record-1").path, fileSystem: PosixFileSystem(), isReadOnly: true)
         let year = try #require(try stored.forEachFile(of: stored.clusters()[0]) { _, _ in })
         let name = year.path
         let week = try #require(RetentionRecord(path: name.replacing("31536000", with: "604800")))

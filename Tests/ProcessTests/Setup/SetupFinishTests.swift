@@ -19,6 +19,29 @@ extension ProcessTests {
             #expect(anonymous.exit == .code(5), "\(anonymous.errors)")
         }
 
+        @Test func adviceForAFounderThatMovedBeforeItsFirstStartWorksAsPrinted() throws {
+            let setup = try LoopbackSetup()
+            try setup.succeed(
+                """
+                for n in node1 node2 node3; do vikdb setup install prod/$n.bundle -into $n; done
+                echo 'bootstrap-without = 127.0.0.3:\(setup.replicationPort)' | tee -a node1/vikdb.conf node2/vikdb.conf
+                """)
+            try setup.start("node1", "node2")
+            try poll(for: "the members in the inventory") {
+                let run = try setup.shell.run("vikdb setup finish prod -timeout 1s; grep founder prod/inventory.json")
+                return run.exit == .code(1) ? () : nil
+            }
+            try setup.succeed("vikdb setup move prod node3 127.0.0.13")
+            try setup.start("node3")
+
+            let advice = try poll(for: "the advice") {
+                let run = try setup.shell.run("vikdb setup finish prod -timeout 1s")
+                return run.errors.firstMatch(of: /(vikdb remove .+) && (vikdb add node3 .+)/)
+            }
+            try setup.succeed("\(advice.1) -timeout 60s; \(advice.2) -timeout 60s")
+            #expect(try setup.finish().output.contains("ready: node1, node2, node3"))
+        }
+
         @Test func clusterIsClosedBeforeFinishWhichClosesItAgainIfItWasOpened() throws {
             let setup = try LoopbackSetup(hosts: "127.0.0.1")
             try setup.start("node1")

@@ -28,10 +28,15 @@ package enum SetupObstacle: Error, Equatable {
 
     /// - Parameter serving: for the commands in it. After a restore onto other machines, admin.env names the old ones.
     func sentence(in directory: SetupDirectory, serving: [Inventory.Node]) -> String {
-        let endpoints = "-endpoints " + serving.map(\.endpoint).joined(separator: ",").shellQuoted
+        var flags: String = "-endpoints " + serving.map(\.endpoint).joined(separator: ",").shellQuoted
+        // There is no admin.env until the cluster has been complete once.
+        if (try? directory.adminToken()) == nil {
+            flags += " -tls-ca-file " + directory.path(SetupFiles.authority).shellQuoted
+            flags += " -token-file " + directory.path(SetupFiles.rootToken).shellQuoted
+        }
         let inventoryFile = directory.path(SetupDirectory.inventoryFile)
         func add(_ node: Inventory.Node) -> String {
-            "vikdb add \(node.name) \(node.replicationAddress.shellQuoted) \(endpoints)"
+            "vikdb add \(node.name) \(node.replicationAddress.shellQuoted) \(flags)"
         }
         switch self {
         case .unreachable(let node, let error) where error.isDenial:
@@ -67,10 +72,10 @@ package enum SetupObstacle: Error, Equatable {
         case .removed(let node): return "\(node.name) runs, but is no longer a member. Stop it, or run: \(add(node))"
         case .lacksRestoredData(let node):
             return "\(node.name) has started without its restored data. Let it copy the others': "
-                + "vikdb remove \(node.replicationAddress.shellQuoted) \(endpoints) && \(add(node))"
+                + "vikdb remove \(node.replicationAddress.shellQuoted) \(flags) && \(add(node))"
         case .movedBeforeJoining(let node, let address):
             return "\(node.name) has moved before the cluster has heard from it. Add it again: "
-                + "vikdb remove \(address.shellQuoted) \(endpoints) && \(add(node))"
+                + "vikdb remove \(address.shellQuoted) \(flags) && \(add(node))"
         case .notJoined(let node, let others):
             return "\(node.name) has not joined yet. If that lasts, check that the replication ports are open in both "
                 + "directions, that \(directory.path(SetupFiles.clusterSecret)) is the members' secret, and that its "

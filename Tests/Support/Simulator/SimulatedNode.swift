@@ -142,6 +142,7 @@ final class SimulatedProcess {
     var checksIdentityFrom: UInt64 = 0
     var isRestarting = false
     var hasHadReadFault: Bool = false
+    var hasHadDiskError: Bool = false
     /// Since when it has had a wrong address for itself, or for a member.
     var misplacedSince: UInt64?
     let log: LogStore

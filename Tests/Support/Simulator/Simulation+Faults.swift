@@ -61,7 +61,10 @@ extension Simulation {
             let lane = Lane.allCases.randomElement(using: &random)!
             slowDown(lane, of: node.position, by: draw(10...100), for: draw(100_000...3_000_000))
         case .diskError:
-            guard node.process != nil else { return }
+            guard let process = node.process else { return }
+            // Two errors may hit both attempts of a check to read a file.
+            if process.hasHadDiskError { hasHadReadFault = true }
+            process.hasHadDiskError = true
             node.expectsFailure = true
             node.disk.failCall(after: Int.random(in: 0..<20, using: &random), code: chance(70) ? EIO : ENOSPC)
         case .isolate: partition([[node.position], nodes.map(\.position).filter { $0 != node.position }])

@@ -48,11 +48,16 @@ extension ProcessTests {
         }
 
         @Test func nodeThatIsMovedToAPortInUseWaitsForTheCorrection() throws {
-            try setup.administer("add node3 127.0.0.3:\(setup.apiPort)")
-            try poll(for: "the warning") { setup.nodes["node3"]?.errors.contains("is in use") == true ? () : nil }
-            _ = try poll(for: "the correction") {
-                try? setup.administer("add node3 127.0.0.3:\(setup.replicationPort)")
+            // The outcome is unknown if the leader changes meanwhile.
+            func move(to port: Int) throws {
+                try poll(for: "the move to port \(port)") {
+                    let run = try setup.shell.run(". prod/admin.env; vikdb add node3 127.0.0.3:\(port) -timeout 60s")
+                    return run.exit == .code(0) ? () : nil
+                }
             }
+            try move(to: setup.apiPort)
+            try poll(for: "the warning") { setup.nodes["node3"]?.errors.contains("is in use") == true ? () : nil }
+            try move(to: setup.replicationPort)
             try setup.finish()
         }
 

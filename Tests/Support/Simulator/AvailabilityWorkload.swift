@@ -309,10 +309,12 @@ final class AvailabilityWorkload {
 
     private func abandonLease() {
         let lifetime: UInt64 = 1_000_000
+        // A new leader finds due leases only in its first scan of the due keys, which takes a second on that disk.
+        let bound = lifetime + Self.faultyBound + (Load(seed: simulation.profile.seed) == .coldBatches ? 1_000_000 : 0)
         grantLease(for: lifetime) { [self] lease in
             after(300_000...600_000, abandonLease)
-            simulation.schedule(after: lifetime + Self.faultyBound) { [self] in
-                guard now > outageEnd + lifetime + Self.faultyBound || outageEnd == 0 else { return }
+            simulation.schedule(after: bound) { [self] in
+                guard now > outageEnd + bound || outageEnd == 0 else { return }
                 guard simulation.oracle.model.newest.leases[lease] == nil else {
                     return simulation.fail("lease \(lease) of a dead holder has not expired")
                 }

@@ -111,7 +111,8 @@ import VikWire
                 seconds.change { $0 = numericCast(time) }
                 try node.put("k", value)
             }
-            let (since, at) = ("@1700000001" + sinceFraction, "@1800000001" + atFraction)
+            let since = "@1700000001" + sinceFraction
+            let at = "@1800000001" + atFraction
             #expect(try [since, at].map { try get(node, "/raw/k?at=" + $0).text } == ["c", "a"])
             let response = try get(node, "/history/diff?key=k&since=\(since)&at=\(at)")
             #expect(response.status == 410 && response.text.contains("clock was wrong"), "\(response.text)")

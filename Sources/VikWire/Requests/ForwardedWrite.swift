@@ -12,6 +12,7 @@ package struct ForwardedWrite: Equatable, Sendable {
         self.proposal = proposal
         self.proposal.mayBeForwarded = false
         self.proposal.mayBeResent = false
+        self.proposal.recordsAuthor = false
     }
 
     /// The size of the body without the stamp, the reads and the payload.

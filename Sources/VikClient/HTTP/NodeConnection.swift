@@ -121,6 +121,8 @@ package final class NodeConnection: Sendable {
     /// When its last response ended, or else when it was made.
     var respondedAt: Instant { inbox.respondedAt }
 
+    var hasResponded: Bool { inbox.takenResponses > 0 }
+
     /// False once the node is known to have closed it.
     var isOpen: Bool { channel.isActive && inbox.failure == nil }
 
@@ -130,7 +132,7 @@ package final class NodeConnection: Sendable {
 
     /// Whether neither a handshake nor its size would hold the request back.
     func sendsAtOnce(_ request: APIRequest) -> Bool {
-        inbox.takenResponses > 0 && request.body?.readableBytes ?? 0 < Self.minUploadBytes
+        hasResponded && request.body?.readableBytes ?? 0 < Self.minUploadBytes
     }
 
     /// For a request whose caller has stopped waiting.

@@ -29,6 +29,8 @@ struct CallGroup: Sendable {
         count == (isWrite ? maxWrites : maxGets) || bytes > maxBytes - 8 * maxMemberBytes
     }
 
+    private var isAbandoned: Bool { members.allSatisfy(\.isAbandoned) }
+
     /// Finishes every member.
     func send() async {
         let start = Instant.now
@@ -51,7 +53,11 @@ struct CallGroup: Sendable {
         defer { pool.giveBack(carrier: carrier) }
         do throws(ConnectionError) {
             try await carrier.carry(call, to: key.target) { connection throws(ConnectionError) in
-                try await exchange(request, over: connection, call.limit(key.silence))
+                guard try await exchange(request, over: connection, call.limit(key.silence)) else { return false }
+                guard isAbandoned, connection.hasResponded else { return true }
+                // The callers have probably moved on, and the carrier would close a connection of an earlier route.
+                pool.abandoned.addSpare(connection)
+                return false
             }
         } catch {
             if key.target == pool.endpoints[key.route.position] { pool.leave(key.route) }
@@ -71,7 +77,7 @@ struct CallGroup: Sendable {
             try await deliverLines(from: connection, to: sent, token: response.token, limit)
         } else {
             response.body = try await connection.body(limit)
-            pool.abandoned.noteResponse(at: connection.respondedAt)
+            if !isAbandoned { pool.abandoned.noteResponse(at: connection.respondedAt) }
             deliver(response, to: sent)
         }
         return !response.endsConnection
@@ -165,7 +171,7 @@ struct CallGroup: Sendable {
                 sent[line.position].finish(.responded(response))
                 count += 1
             }
-            pool.abandoned.noteResponse(at: .now)
+            if !isAbandoned { pool.abandoned.noteResponse(at: .now) }
             guard rest.readableBytes <= Self.maxBytes, count <= sent.count else { break }
         }
         guard count == sent.count, rest.readableBytes == 0 else {

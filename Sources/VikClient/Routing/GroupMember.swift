@@ -20,6 +20,7 @@ final class GroupMember: Sendable {
 
     private struct State {
         var isSent: Bool = false
+        var isAbandoned: Bool = false
         var outcome: Outcome?
         var waiter: UnsafeContinuation<Outcome, Never>?
     }
@@ -45,6 +46,9 @@ final class GroupMember: Sendable {
 
     /// At most this much of a group's body, even if each character of the idempotency key is escaped.
     var bytes: Int { Self.bytes(of: request) + 6 * (idempotencyKey?.utf8.count ?? 0) + 128 }
+
+    /// Whether its caller has stopped waiting.
+    var isAbandoned: Bool { state.withLock { $0.isAbandoned } }
 
     /// Waits until it is finished, its task is cancelled or its time is over.
     func outcome(on group: any EventLoopGroup, from target: APITarget) async -> Outcome {
@@ -78,7 +82,10 @@ final class GroupMember: Sendable {
 
     func fail(_ error: @autoclosure () -> ConnectionError) { _ = finish { .failed(error(), wasSent: $0) } }
 
-    private func leave(_ target: APITarget) { fail(ConnectionError("\(target) does not answer")) }
+    private func leave(_ target: APITarget) {
+        state.withLock { $0.isAbandoned = true }
+        fail(ConnectionError("\(target) does not answer"))
+    }
 
     private func finish(_ outcome: (_ wasSent: Bool) -> Outcome) -> Bool {
         let finished: (Outcome, UnsafeContinuation<Outcome, Never>?)? = state.withLock { state in

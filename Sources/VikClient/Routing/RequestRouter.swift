@@ -337,6 +337,7 @@ struct RequestRouter: Sendable {
             connection = idle
         } else {
             let timeout = target == endpoint ? call.silence : min(call.silence, Self.maxDetour)
+            abandoned.noteDial(at: .now)
             connection = try await NodeConnection(
                 to: target, route: label, round: round, dialer, call.limit(timeout))
             hasConnected = true

@@ -96,6 +96,7 @@ class SlowLink(socketserver.ThreadingTCPServer):
         self.is_flowing = threading.Event()
         self.is_flowing.set()
         self.is_down = False
+        self.clients = []
         self._destination = ("127.0.0.1", int(node.url.rpartition(":")[2]))
         self._round_trip = round_trip
         self._rate = rate
@@ -106,6 +107,7 @@ class SlowLink(socketserver.ThreadingTCPServer):
         self.server_close()
 
     def finish_request(self, client, address):
+        self.clients.append(address)
         # Loopback has connected at once.
         time.sleep(self._round_trip)
         with contextlib.suppress(OSError), socket.create_connection(self._destination) as upstream:

@@ -69,6 +69,8 @@ def test_many_callers_with_a_deadline_that_is_too_short_to_connect_get_their_con
     with SlowLink(secure_cluster.nodes[0], round_trip=0.22) as link:
         client = start([link.url], detects_races=False, **TLS_FILES)
         within(20, lambda: all(int(client("crowded_gets", "a", 400, 60)) >= 170 for _ in range(3)))
+        # A client that closes the connections of abandoned groups makes seven in each round, and succeeds by luck.
+        assert len(link.clients) < 25
 
 
 @pytest.mark.real_time

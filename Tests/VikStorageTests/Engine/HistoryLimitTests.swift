@@ -114,6 +114,30 @@ struct HistoryLimitTests {
         #expect(unreadable > 0)
     }
 
+    @Test(arguments: [9, 10]) func mergeThatCannotReadItsNewTableCostsHistoryOnlyAfterTenAttempts(failures: Int) throws
+    {
+        var log = try HistoryLog(seed: 3)
+        do {
+            let engine = try open(.tinyWithHistory(maxTables: 32))
+            for _ in 0..<4 { try log.write(15, to: engine) }
+        }
+        let engine = try open(.tinyWithHistory(maxTables: 1))
+        let future = Set((1...999).map { "/db/\(String("00000\($0)".suffix(6))).sst" })
+            .subtracting(try disk.list("/db").map { "/db/" + $0 })
+        var limits = HistoryLimits()
+        for attempt in 0...failures {
+            disk.unreadablePaths = attempt < failures ? future : []
+            limits.now = UnixTime(seconds: UInt64(attempt * 10))
+            engine.limitHistory(limits)
+            // Only a job notices that the pause is over.
+            engine.retryMerges()
+            try engine.runJobs()
+        }
+        #expect((oldest(engine) > 0) == (failures == 10))
+        #expect(engine.takeHistoryDamage().count == failures / 10)
+        try log.expectEveryState(in: engine)
+    }
+
     @Test func errorsWithASuccessBetweenThemCostNoHistory() throws {
         var log = try HistoryLog(seed: 3)
         try log.write(60, to: try open(.tinyWithHistory()))

@@ -103,7 +103,17 @@ struct TableMaintenance {
     mutating func runHistoryMergeSlice() throws(StorageError) -> StorageError? {
         try versions.renewManifestIfNeeded()
         let (edit, damage) = try history.runMergeSlice(of: version)
-        if let edit { try apply(edit, discarded: []) }
+        guard let edit else { return damage }
+        do throws(StorageError) {
+            try apply(edit, discarded: [])
+        } catch  where error.isFailedReadOfTable {
+            // The merge could not read back its new table.
+            let inputs: [HistoryTable] = version.metadata.history.filter { edit.removed.contains($0.table.number) }
+            guard let drop = history.edit(after: error, inputs: inputs, version.metadata) else { return nil }
+            try apply(drop, discarded: [])
+            return error
+        }
+        history.noteMerged()
         return damage
     }
 

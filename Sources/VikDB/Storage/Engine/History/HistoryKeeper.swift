@@ -121,13 +121,15 @@ struct HistoryKeeper {
             guard isFinished else { return (nil, nil) }
         } catch {
             abandonMerge()
-            guard let edit = edit(after: error, in: merge, metadata) else { return (nil, nil) }
+            guard let edit = edit(after: error, inputs: merge.inputs, metadata) else { return (nil, nil) }
             return (edit, error)
         }
         self.merge = nil
-        failedMerges = 0
         return (merge.finish(nextFileNumber: storage.nextNumber), nil)
     }
+
+    /// Records that the edit of a merge has been applied.
+    mutating func noteMerged() { failedMerges = 0 }
 
     /// Begins a merge if one is due. Pruning goes first, because it enforces the limits.
     private mutating func beginMerge(of version: Version) {
@@ -138,9 +140,7 @@ struct HistoryKeeper {
     }
 
     /// The edit that drops what a merge could not read; nil if the merge will be retried.
-    private mutating func edit(after error: StorageError, in merge: HistoryMerge, _ metadata: VersionMetadata)
-        -> VersionEdit?
-    {
+    mutating func edit(after error: StorageError, inputs: [HistoryTable], _ metadata: VersionMetadata) -> VersionEdit? {
         let failedTable = metadata.history.first { storage.path($0.table.number) == error.path }
         failedMerges += 1
         guard failedMerges >= Self.maxFailedMerges else {
@@ -149,7 +149,7 @@ struct HistoryKeeper {
         }
         failedMerges = 0
         // If the error names no history table, all inputs are dropped.
-        let newestDropped = failedTable ?? merge.inputs.last
+        let newestDropped = failedTable ?? inputs.last
         return VersionEdit(nextFileNumber: storage.nextNumber, oldest: newestDropped?.until)
     }
 

@@ -73,7 +73,7 @@ package final class GatewayLoop: GroupHost, @unchecked Sendable {
     package init(
         eventLoop: any EventLoop, service: any KeyValueService, options: GatewayOptions, redirect: LeaderRedirect,
         budget: ConnectionBudget, auditLog: AuditLog?, rootToken: Rotating<Token?>? = nil,
-        peerCredentials: Rotating<PeerCredentials>? = nil, logger: Logger
+        peerCredentials: Rotating<PeerCredentials>? = nil, isSecure: Bool = false, logger: Logger
     ) {
         self.peerCredentials = peerCredentials
         self.eventLoop = eventLoop
@@ -82,7 +82,7 @@ package final class GatewayLoop: GroupHost, @unchecked Sendable {
         self.redirect = redirect
         self.auditLog = auditLog
         authenticator = Authenticator(tokens: service.tokens, root: rootToken)
-        accessLog = AccessLog(service: service, isSecure: redirect.ownAddress?.isSecure == true, logger: logger)
+        accessLog = AccessLog(service: service, isSecure: isSecure, logger: logger)
         self.budget = budget
         warnings = GatewayWarnings(logger: logger)
         slowRequests = options.slowThreshold.map { SlowRequests(limit: $0, logger: logger) }

@@ -138,7 +138,7 @@ package final class GatewayServer: Sendable {
                 eventLoop: eventLoop, service: service, options: options,
                 redirect: LeaderRedirect(ownAddress: address.map { APIAddress($0, isSecure: isSecure) }),
                 budget: budget, auditLog: auditLog, rootToken: rootToken, peerCredentials: peerCredentials,
-                logger: logger)
+                isSecure: isSecure, logger: logger)
         }
         let before = table.loops.withLock { table in
             defer { table = loops }

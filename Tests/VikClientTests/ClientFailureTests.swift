@@ -110,7 +110,8 @@ import VikTestSupport
         #expect(node.targets.allSatisfy { !$0.hasPrefix("/kv/Yg") })
         for task in tasks { task.cancel() }
         for task in tasks { await #expect(throws: CancellationError.self) { try await task.value } }
-        try await eventually { node.openConnections == 0 }
+        // A queued call may just have made a connection, which stays for later calls.
+        try await eventually { node.unansweredRequests == 0 }
         #expect(try await db.get("b") != nil)
     }
 

@@ -48,6 +48,8 @@ final class PlayedNode: Sendable {
 
     var url: String { target.description }
     var openConnections: Int { script.connections.withLock { $0 } }
+    /// Requests that got silence, and whose connections are still open.
+    var unansweredRequests: Int { script.unanswered.withLock { $0 } }
     /// The targets of all requests except probes.
     var targets: [String] { script.heads.withLock { $0.map(\.uri) } }
 
@@ -61,6 +63,7 @@ private final class Script: Sendable {
     let reply: @Sendable (String, Int) -> PlayedNode.Reply
     let heads = Mutex<[HTTPRequestHead]>([])
     let connections = Mutex(0)
+    let unanswered = Mutex(0)
 
     init(isProxyWithoutNode: Bool, endsProbes: Bool, reply: @escaping @Sendable (String, Int) -> PlayedNode.Reply) {
         self.isProxyWithoutNode = isProxyWithoutNode
@@ -115,7 +118,9 @@ private final class PlayedConnection: ChannelInboundHandler {
         case .text(let status, let text): write(status, text, to: context)
         case .delayed(let delay, let text):
             context.eventLoop.assumeIsolated().scheduleTask(in: delay) { self.write(.ok, text, to: context) }
-        case .silence: break
+        case .silence:
+            script.unanswered.withLock { $0 += 1 }
+            context.channel.closeFuture.whenComplete { [script] _ in script.unanswered.withLock { $0 -= 1 } }
         case .hangUp: context.close(promise: nil)
         }
     }

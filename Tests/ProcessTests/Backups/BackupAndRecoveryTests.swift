@@ -168,9 +168,10 @@ extension ProcessTests {
             #expect(rejected.exit != .code(0) && rejected.errors.contains("is locked"), "\(rejected.errors)")
             nodes[0].signal(SIGTERM)
             #expect(try nodes[0].waitForExit() == .code(0))
-            // The remaining nodes are still a majority.
+            // The remaining nodes are still a majority, and may have written more by now.
             let early = try Finished(Program.vikdb, recover)
-            #expect(early.exit != .code(0) && early.errors.contains("majority"), "\(early.errors)")
+            let namesThem = early.errors.contains("majority") || early.errors.contains("is further ahead")
+            #expect(early.exit != .code(0) && namesThem, "\(early.errors)")
             for node in nodes[1...] { node.kill() }
             let run = try Finished(Program.vikdb, recover)
             #expect(run.exit == .code(0), "\(run.errors)")

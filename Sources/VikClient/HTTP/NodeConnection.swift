@@ -57,13 +57,15 @@ package final class NodeConnection: Sendable {
     private static let uploadCheckInterval: Duration = .milliseconds(250)
 
     let target: APITarget
+    /// That of the route on which it was made.
+    let generation: Int
     private let label: Mutex<String?>
     private let dialer: Dialer
     private let channel: any Channel
     private let inbox: Inbox
 
     /// - Parameter round: chooses which of the name's addresses is tried first.
-    init(to target: APITarget, route: String?, round: Int, _ dialer: Dialer, _ limit: WaitLimit)
+    init(to target: APITarget, route: String?, generation: Int = 0, round: Int, _ dialer: Dialer, _ limit: WaitLimit)
         async throws(ConnectionError)
     {
         guard !target.isSecure || dialer.trust != nil else { throw ConnectionError("\(target) needs TLS settings") }
@@ -102,6 +104,7 @@ package final class NodeConnection: Sendable {
             throw ConnectionError("cannot connect to \(target): \(inbox.failure ?? "timed out")")
         }
         self.target = target
+        self.generation = generation
         label = Mutex(route)
         self.channel = channel
         self.inbox = inbox

@@ -13,11 +13,6 @@ final class AbandonedAttempts: Sendable {
         var pending: [Attempt] = []
         /// Those whose nodes have responded after all.
         var spare: [NodeConnection] = []
-
-        mutating func makeRoom() -> Bool {
-            spare.removeAll { !$0.isOpen }
-            return pending.count + spare.count < maxConnections
-        }
     }
 
     private static let maxConnections: Int = min(64, Platform.descriptorLimit / 8)
@@ -26,15 +21,11 @@ final class AbandonedAttempts: Sendable {
 
     func add(_ connection: NodeConnection, on route: RequestRouter.Route) {
         state.withLock { state in
-            guard state.makeRoom() else { return connection.close() }
+            state.spare.removeAll { !$0.isOpen }
+            guard state.pending.count + state.spare.count < Self.maxConnections else { return connection.close() }
             connection.closeUnlessAnswered(within: RequestRouter.defaultMaxAttempt)
             state.pending.append(Attempt(connection: connection, route: route))
         }
-    }
-
-    /// For a group, which has read its response itself.
-    func addSpare(_ connection: NodeConnection) {
-        state.withLock { if $0.makeRoom() { $0.spare.append(connection) } else { connection.close() } }
     }
 
     /// - Returns: whether the node of this route has failed to respond to one of them.
@@ -55,20 +46,15 @@ final class AbandonedAttempts: Sendable {
         }
     }
 
-    /// Behind a load balancer, a connection of an earlier route may lead to the node that has failed since. It is used
-    /// only if its node has just responded.
-    func takeConnection(to target: APITarget, route: String?) -> NodeConnection? {
-        let connection: NodeConnection? = state.withLock { state in
-            state.spare.removeAll { $0.route != route && .now - $0.respondedAt >= RequestRouter.maxIdle }
-            return state.spare.lastIndex { $0.target == target && $0.isOpen }.map { state.spare.remove(at: $0) }
+    func takeConnection(to target: APITarget, generation: Int) -> NodeConnection? {
+        state.withLock { state in
+            state.spare.removeAll { $0.generation < generation }
+            let index: Int? = state.spare.lastIndex { $0.target == target && $0.generation == generation && $0.isOpen }
+            return index.map { state.spare.remove(at: $0) }
         }
-        connection?.route = route
-        return connection
     }
 
     func noteResponse(at now: Instant) { state.withLock { $0.silence.noteResponse(at: now) } }
-
-    func noteDial(at now: Instant) { state.withLock { $0.silence.noteDial(at: now) } }
 
     /// Whether to leave the node, after a caller has waited for it in vain.
     func shouldLeaveNode(silentSince start: Instant, limit: Duration, endpointCount: Int) -> Bool {
@@ -83,7 +69,6 @@ private struct SilenceTracker {
 
     /// Only responses that a caller has received count.
     private var respondedAt: Instant?
-    private var dialledAt: Instant?
     private var waitingSince: Instant?
     private var departures: Int = 0
     private var departedAt: Instant?
@@ -94,13 +79,9 @@ private struct SilenceTracker {
         departures = 0
     }
 
-    mutating func noteDial(at now: Instant) { dialledAt = now }
-
     mutating func shouldLeave(from start: Instant, to now: Instant, limit: Duration, endpointCount: Int) -> Bool {
         // The client has left that node already.
         if let departedAt, start < departedAt { return false }
-        // A slow handshake says nothing against the connections on which other callers got responses meanwhile.
-        if let dialledAt, let respondedAt, start <= min(dialledAt, respondedAt) { return false }
         let start: Instant = max(start, respondedAt ?? start)
         let since: Instant = min(start, waitingSince ?? start)
         waitingSince = since

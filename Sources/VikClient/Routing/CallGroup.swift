@@ -51,13 +51,12 @@ struct CallGroup: Sendable {
             return
         }
         defer { pool.giveBack(carrier: carrier) }
+        if carrier.prepareConnection(to: key.target) {
+            for member in members { member.hasNewConnection = true }
+        }
         do throws(ConnectionError) {
             try await carrier.carry(call, to: key.target) { connection throws(ConnectionError) in
-                guard try await exchange(request, over: connection, call.limit(key.silence)) else { return false }
-                guard isAbandoned, connection.hasResponded else { return true }
-                // The callers have probably moved on, and the carrier would close a connection of an earlier route.
-                pool.abandoned.addSpare(connection)
-                return false
+                try await exchange(request, over: connection, call.limit(key.silence))
             }
         } catch {
             if key.target == pool.endpoints[key.route.position] { pool.leave(key.route) }

@@ -21,6 +21,7 @@ final class GroupMember: Sendable {
     private struct State {
         var isSent: Bool = false
         var isAbandoned: Bool = false
+        var hasNewConnection: Bool = false
         var outcome: Outcome?
         var waiter: UnsafeContinuation<Outcome, Never>?
     }
@@ -49,6 +50,12 @@ final class GroupMember: Sendable {
 
     /// Whether its caller has stopped waiting.
     var isAbandoned: Bool { state.withLock { $0.isAbandoned } }
+
+    /// Whether its group's connection had never carried a response.
+    var hasNewConnection: Bool {
+        get { state.withLock { $0.hasNewConnection } }
+        set { state.withLock { $0.hasNewConnection = newValue } }
+    }
 
     /// Waits until it is finished, its task is cancelled or its time is over.
     func outcome(on group: any EventLoopGroup, from target: APITarget) async -> Outcome {

@@ -13,7 +13,12 @@ struct RequestRouter: Sendable {
         /// The endpoint to try first.
         var position = 0
         /// Counts the failures that led here. A proxy takes another node for each turn.
-        var turn: Int = 0
+        var turn: Int = 0 {
+            didSet { generation = turn }
+        }
+        /// The last turn that gave up the client's connections. Behind a load balancer, they may all lead to the node
+        /// that has failed.
+        private(set) var generation: Int = 0
         /// The node that this endpoint last redirected to.
         var shortcut: APITarget?
         /// Whether followers forward writes instead of redirecting them.
@@ -21,9 +26,11 @@ struct RequestRouter: Sendable {
         /// When to try redirects again, if forwarding was only a fallback.
         var forwardsUntil: Instant?
 
-        mutating func moveOn(endpointCount: Int) {
+        mutating func moveOn(endpointCount: Int, keepsConnections: Bool = false) {
+            let before: Int = generation
             position = (position + 1) % endpointCount
             turn += 1
+            if keepsConnections { generation = before }
             shortcut = nil
         }
     }
@@ -57,6 +64,8 @@ struct RequestRouter: Sendable {
     /// Whether any node has ever accepted a connection.
     private var hasConnected = false
     private var connection: NodeConnection?
+    /// Whether the last exchange was on a connection that had never carried a response.
+    private var hadNewConnection: Bool = false
     private var slot = IdempotencySlot()
 
     /// - Parameter endpoints: at least one, in the order in which to try them.
@@ -74,8 +83,7 @@ struct RequestRouter: Sendable {
 
     /// Whether a request on this route would use its connection.
     func isConnected(for route: Route) -> Bool {
-        let label = ProxyRoute.label(turn: route.turn, endpointCount: endpoints.count)
-        return connection?.target == route.shortcut ?? endpoints[route.position] && connection?.route == label
+        connection?.target == route.shortcut ?? endpoints[route.position] && connection?.generation == route.generation
     }
     /// How often every endpoint has failed.
     var round: Int { route.turn / endpoints.count }
@@ -96,7 +104,9 @@ struct RequestRouter: Sendable {
     ) async throws(VikError) -> APIResponse {
         let start = Instant.now
         if let end = route.forwardsUntil, end <= start {
-            route = Route(position: route.position, turn: route.turn, forwards: false)
+            route.shortcut = nil
+            route.forwards = false
+            route.forwardsUntil = nil
         }
         if abandoned.review(on: route) { moveOn() }
         let choosesKey = choosesIdempotencyKeys && request.isRoutedByClient && request.idempotencyKey == nil
@@ -142,10 +152,12 @@ struct RequestRouter: Sendable {
         if call.isAbandoned {
             let limit: Duration = Task.isCancelled ? Self.suspiciousSilence : .zero
             let start: Instant = call.attemptStart + call.request.pollTime
-            let isSuspect: Bool =
-                abandoned.review(on: route)
-                || abandoned.shouldLeaveNode(silentSince: start, limit: limit, endpointCount: endpoints.count)
-            if isSuspect { moveOn() }
+            if abandoned.review(on: route) {
+                moveOn()
+            } else if abandoned.shouldLeaveNode(silentSince: start, limit: limit, endpointCount: endpoints.count) {
+                // A new connection that is slow says nothing against those that others have made.
+                route.moveOn(endpointCount: endpoints.count, keepsConnections: hadNewConnection)
+            }
             return .giveUp
         }
         switch call.step(after: outcome, at: .now) {
@@ -237,6 +249,7 @@ struct RequestRouter: Sendable {
         let mayJoin: Bool = pool.grouper.accepts(call.request)
         let outcome: GroupMember.Outcome =
             mayJoin ? await pool.grouper.join(member, key, at: start, pool) : .alone(nil, wasSent: false)
+        if case .failed = outcome { hadNewConnection = member.hasNewConnection }
         if outcome.mayHaveArrived {
             let transmission = try call.transmission(forwarded: route.forwards, at: start)
             try call.noteLoss(of: transmission, after: .now - start, "\(target) has sent no result")
@@ -256,11 +269,22 @@ struct RequestRouter: Sendable {
         }
         defer {
             hasConnected = hasConnected || carrier.hasConnected
+            hadNewConnection = carrier.hadNewConnection
             pool.giveBack(carrier: carrier)
         }
         let result = try await carrier.exchangeAlone(with: target, &call)
         if case .success(let response) = result, response.status == 403 { pool.grouper.exclude(call.request) }
         return result
+    }
+
+    /// Chooses the connection of the next exchange, which must follow.
+    ///
+    /// - Returns: whether that has yet to be made, or to carry its first response.
+    mutating func prepareConnection(to target: APITarget) -> Bool {
+        let isUsable: Bool =
+            connection.map { $0.target == target && $0.generation == route.generation && $0.isOpen } ?? false
+        if !isUsable { connection = abandoned.takeConnection(to: target, generation: route.generation) }
+        return connection?.hasResponded != true
     }
 
     /// Lends its connection to a group, which sends its request only once a node is known to be there.
@@ -277,6 +301,7 @@ struct RequestRouter: Sendable {
     private mutating func exchangeAlone(
         with target: APITarget, _ call: inout RequestCall
     ) async throws(VikError) -> Result<APIResponse, ConnectionError> {
+        hadNewConnection = prepareConnection(to: target)
         let connection: NodeConnection
         do throws(ConnectionError) {
             connection = try await connect(to: target, probes: call.request.isWrite, call)
@@ -321,7 +346,7 @@ struct RequestRouter: Sendable {
         }
     }
 
-    /// Takes the idle connection, or opens one.
+    /// Takes the prepared connection, or opens one.
     ///
     /// - Parameter probes: whether the node must have responded very recently. A write sent to a hung node may take
     ///   effect later, so its outcome would be unknown.
@@ -329,17 +354,14 @@ struct RequestRouter: Sendable {
         to target: APITarget, probes: Bool, _ call: RequestCall
     ) async throws(ConnectionError) -> NodeConnection {
         let connection: NodeConnection
-        // Behind a load balancer, a connection from before another's failure may lead to the same node.
-        let label: String? = proxyRoute
-        let own = self.connection.take().flatMap { $0.target == target && $0.route == label && $0.isOpen ? $0 : nil }
-        if let idle = own ?? abandoned.takeConnection(to: target, route: label) {
+        if let idle = self.connection.take() {
+            idle.route = proxyRoute
             if .now - idle.respondedAt < Self.maxIdle { return idle }
             connection = idle
         } else {
             let timeout = target == endpoint ? call.silence : min(call.silence, Self.maxDetour)
-            abandoned.noteDial(at: .now)
             connection = try await NodeConnection(
-                to: target, route: label, round: round, dialer, call.limit(timeout))
+                to: target, route: proxyRoute, generation: route.generation, round: round, dialer, call.limit(timeout))
             hasConnected = true
         }
         guard probes else { return connection }

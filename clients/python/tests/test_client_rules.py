@@ -1,5 +1,6 @@
 """The scenarios for docs/client-rules.md. Like those of test_scenarios.py, each drives a program in each language."""
 
+import contextlib
 import gzip
 import os
 import random
@@ -71,6 +72,32 @@ def test_many_callers_with_a_deadline_that_is_too_short_to_connect_get_their_con
         within(20, lambda: all(int(client("crowded_gets", "a", 400, 60)) >= 170 for _ in range(3)))
         # A client that closes the connections of abandoned groups makes seven in each round, and succeeds by luck.
         assert len(link.clients) < 25
+
+
+@pytest.mark.real_time
+def test_hurried_writes_get_past_a_redirect_to_a_dead_address(start):
+    class AdvertisingDeadAddresses(Cluster):
+        def _make_node(self, *arguments):
+            node = super()._make_node(*arguments)
+            _, port = stack.enter_context(unresponsive(("127.0.0.1", 0), accepts=False))
+            node._command += ["-advertise-addr", f"127.0.0.1:{port}"]
+            return node
+
+    with contextlib.ExitStack() as stack, AdvertisingDeadAddresses() as cluster:
+        leader = cluster.leader()
+        client = start([*(node.url for node in cluster.nodes if node is not leader), leader.url], detects_races=False)
+        within(10, lambda: client("hurried_increments", "a", 250, 1) == "1")
+
+
+@pytest.mark.real_time
+@pytest.mark.parametrize("callers", [1, 10])
+def test_late_responses_do_not_keep_a_client_at_a_slow_node_behind_a_balancer(start, cluster, callers):
+    with SlowLink(cluster.leader(), round_trip=0.3) as link, ConnectionBalancer(cluster, only=link) as balancer:
+        client = start(balancer.endpoints, detects_races=False)
+        for _ in range(4):
+            client("crowded_gets", "a", 200, callers)
+        balancer.only = cluster.leader()
+        within(10, lambda: int(client("crowded_gets", "a", 200, callers)) == 3 * callers)
 
 
 @pytest.mark.real_time

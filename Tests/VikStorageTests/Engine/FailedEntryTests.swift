@@ -1,3 +1,4 @@
+import Glibc
 import NIOCore
 import Testing
 import VikPlatform
@@ -67,6 +68,25 @@ import VikWire
 
         #expect(try engine.apply(Array(run[1...])).count == 2)
         #expect(try engine.get("counter") == "3")
+    }
+
+    @Test func flushThatCannotOpenItsNewTableWaitsForARetry() throws {
+        var fatalOpens = 0
+        for call in 0..<30 {
+            let disk = MemoryFileSystem()
+            let engine = try Engine.open(disk)
+            _ = try engine.apply(entries(Proposal(Transaction(then: [Self.put("a")]))))
+            disk.failCall(after: call, code: EIO)
+            guard case .failure(let error) = Result(catching: engine.flush) else { continue }
+            if engine.mergeFailure != nil {
+                engine.retryMerges()
+                try engine.runJobs()
+                #expect(try engine.mergeFailure == nil && engine.get("a") == "1")
+            } else if case .io("open", let path, _)? = error as? StorageError, path.hasSuffix(".sst") {
+                fatalOpens += 1
+            }
+        }
+        #expect(fatalOpens == 1, "only the creation of the table")
     }
 
     @Test func mergeThatFailedOftenNeedsNoMoreSpaceThanBefore() throws {

@@ -84,7 +84,7 @@ struct VersionSet {
         var metadata = current.metadata
         do throws(StorageError) {
             if let conflict = metadata.apply(edit) { throw manifestMismatch(conflict) }
-            for table in new { tables[table.number] = try Table.open(table, in: storage) }
+            for table in new { tables[table.number] = try readBack(table) }
             if !new.isEmpty { try storage.syncNames() }
         } catch {
             for table in new { storage.discard(table.number) }
@@ -97,6 +97,16 @@ struct VersionSet {
             throw error
         }
         makeCurrent(metadata, tables)
+    }
+
+    /// A failed `open` is reported as a read, which can be retried. Otherwise it would look like a failed creation.
+    private func readBack(_ table: TableMetadata) throws(StorageError) -> Table {
+        do {
+            return try Table.open(table, in: storage)
+        } catch {
+            guard case .io(_, let path, let code) = error, FileDamage(error) != nil else { throw error }
+            throw .io(operation: "read", path: path, code: code)
+        }
     }
 
     /// A merge is planned from the key ranges in the manifest. If a table holds other keys, its result does not fit.

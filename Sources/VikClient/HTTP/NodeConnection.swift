@@ -124,8 +124,6 @@ package final class NodeConnection: Sendable {
     /// When its last response ended, or else when it was made.
     var respondedAt: Instant { inbox.respondedAt }
 
-    var hasResponded: Bool { inbox.takenResponses > 0 }
-
     /// False once the node is known to have closed it.
     var isOpen: Bool { channel.isActive && inbox.failure == nil }
 
@@ -135,7 +133,7 @@ package final class NodeConnection: Sendable {
 
     /// Whether neither a handshake nor its size would hold the request back.
     func sendsAtOnce(_ request: APIRequest) -> Bool {
-        hasResponded && request.body?.readableBytes ?? 0 < Self.minUploadBytes
+        inbox.takenResponses > 0 && request.body?.readableBytes ?? 0 < Self.minUploadBytes
     }
 
     /// For a request whose caller has stopped waiting.

@@ -51,7 +51,7 @@ final class GroupMember: Sendable {
     /// Whether its caller has stopped waiting.
     var isAbandoned: Bool { state.withLock { $0.isAbandoned } }
 
-    /// Whether its group's connection had never carried a response.
+    /// Whether its group had to make a connection.
     var hasNewConnection: Bool {
         get { state.withLock { $0.hasNewConnection } }
         set { state.withLock { $0.hasNewConnection = newValue } }

@@ -64,7 +64,7 @@ struct RequestRouter: Sendable {
     /// Whether any node has ever accepted a connection.
     private var hasConnected = false
     private var connection: NodeConnection?
-    /// Whether the last exchange was on a connection that had never carried a response.
+    /// Whether the last exchange had to make its connection.
     private var hadNewConnection: Bool = false
     private var slot = IdempotencySlot()
 
@@ -279,12 +279,12 @@ struct RequestRouter: Sendable {
 
     /// Chooses the connection of the next exchange, which must follow.
     ///
-    /// - Returns: whether that has yet to be made, or to carry its first response.
+    /// - Returns: whether that has yet to be made.
     mutating func prepareConnection(to target: APITarget) -> Bool {
         let isUsable: Bool =
             connection.map { $0.target == target && $0.generation == route.generation && $0.isOpen } ?? false
         if !isUsable { connection = abandoned.takeConnection(to: target, generation: route.generation) }
-        return connection?.hasResponded != true
+        return connection == nil
     }
 
     /// Lends its connection to a group, which sends its request only once a node is known to be there.

@@ -58,11 +58,29 @@ class ConnectionBalancer(socketserver.ThreadingTCPServer):
         self.delay = 0
         self._nodes = cluster.nodes
         self._generator = random.Random(1)
+        self._is_accepting = threading.Event()
+        self._is_accepting.set()
         threading.Thread(target=self.serve_forever, args=[0.01]).start()
 
     def __exit__(self, *exception):
         self.shutdown()
         self.server_close()
+
+    @contextlib.contextmanager
+    def ignoring_connections(self):
+        """Fills the backlog."""
+        self._is_accepting.clear()
+        self.socket.listen(0)
+        try:
+            with socket.create_connection(self.server_address):
+                yield
+        finally:
+            self.socket.listen(self.request_queue_size)
+            self._is_accepting.set()
+
+    def get_request(self):
+        self._is_accepting.wait(PATIENCE)
+        return super().get_request()
 
     def finish_request(self, client, address):
         self.connections += 1

@@ -69,9 +69,11 @@ def test_a_deadline_that_is_too_short_to_connect_does_not_stop_a_client(start, s
 def test_many_callers_with_a_deadline_that_is_too_short_to_connect_get_their_connections(start, secure_cluster):
     with SlowLink(secure_cluster.nodes[0], round_trip=0.22) as link:
         client = start([link.url], detects_races=False, **TLS_FILES)
+        client("crowded_gets", "a", 400, 60)
+        before = len(link.clients)
         within(20, lambda: all(int(client("crowded_gets", "a", 400, 60)) >= 170 for _ in range(3)))
         # A client that closes the connections of abandoned groups makes seven in each round, and succeeds by luck.
-        assert len(link.clients) < 25
+        assert len(link.clients) - before < 20
 
 
 @pytest.mark.real_time
@@ -98,6 +100,22 @@ def test_late_responses_do_not_keep_a_client_at_a_slow_node_behind_a_balancer(st
             client("crowded_gets", "a", 200, callers)
         balancer.only = cluster.leader()
         within(10, lambda: int(client("crowded_gets", "a", 200, callers)) == 3 * callers)
+
+
+@pytest.mark.real_time
+def test_connections_that_were_never_used_are_given_up_with_a_frozen_node(start, cluster):
+    with SlowLink(cluster.leader()) as link, ConnectionBalancer(cluster, only=link) as balancer:
+        client = start(balancer.endpoints, detects_races=False)
+        with balancer.ignoring_connections():
+            for _ in range(5):
+                client("crowded_gets", "a", 50, 20)
+        # The kernel repeats each attempt after a second.
+        time.sleep(1.6)
+        link.is_flowing.clear()
+        balancer.only = cluster.leader()
+        successes = int(client("hurried_gets", "a", 200, 15))
+        link.is_flowing.set()
+        assert successes >= 5
 
 
 @pytest.mark.real_time

@@ -48,7 +48,8 @@ import VikWire
             try poll(for: "/livez to fail") { client.request("GET", "/livez")?.status == 200 ? nil : () }
 
             let stopped = MonotonicClock.now
-            #expect(node.stop() == ["the node's loop"])
+            // After a stall of the machine, the wait for the clients' connections may run out too.
+            #expect(node.stop().contains("the node's loop"))
             let seconds = Double((MonotonicClock.now - stopped).nanoseconds) / 1e9
             print("stopped a node that hangs in \(seconds) s")
             // The loop would stay blocked for ten minutes.
